@@ -37,8 +37,9 @@ const ZOOKEEPER = [
 ];
 
 /**
- * Each slice is a folder below test/ and takes at most about eight minutes; a longer folder is
- * divided into `shards`. The packages of the e2e core set (.ci/run) are always installed.
+ * The CI slices. Each is a directory under test/ and takes at most about eight minutes; a slower
+ * directory is split into `shards`. The packages for the e2e core tests (.ci/run) are always
+ * installed.
  */
 export const SLICES = {
   'e2e/cli': {},
@@ -72,10 +73,13 @@ export const SLICES = {
   'robustness/storage': {},
 };
 
-/** Folders that are no slice: CI always runs the first; each of the others is one very long file. */
+/**
+ * Test directories that are not in the CI rotation. CI always runs the first one; each of the
+ * others is a single long-running test file.
+ */
 export const NOT_SLICED = ['e2e/core', 'robustness/crash-points', 'robustness/planted-bugs'];
 
-/** The rotation: each shard of a folder is an entry of its own. */
+/** Lists the slices in the CI rotation, with a separate entry for each shard of a directory. */
 function listSlices() {
   return Object.entries(SLICES).flatMap(([folder, { shards = 1, debian = [], pypi = [] }]) =>
     Array.from({ length: shards }, (_, i) => ({

@@ -1,7 +1,8 @@
 /**
- * `npm run docs`: the API reference of the package's entries as HTML in docs/api, made by typedoc from the
- * comments in the sources. What makes it is a package of its own (scripts/docs), installed when stale:
- * typedoc needs a TypeScript with an API, which the compiler of the product has not.
+ * Implements `npm run docs`: generates the HTML API reference for the package's entry points in
+ * docs/api, using typedoc. The tooling is a separate package (scripts/docs) that is installed when
+ * out of date, because typedoc needs the TypeScript compiler API and the product's compiler does
+ * not provide it.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';

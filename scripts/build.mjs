@@ -1,6 +1,7 @@
 /**
- * Compiles src/ into dist/, bundles from there what is published, and makes the package's own command runnable from this
- * folder. Leaves no output behind whose source is gone: a deleted module must not be importable by luck.
+ * Build script. Compiles src/ into dist/, bundles the published files from there, and links the CLI
+ * so that it runs from this directory. Deletes outputs whose source is gone, so that a deleted
+ * module cannot be imported by accident.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -21,7 +22,10 @@ import { bundlePage } from './ui.mjs';
 
 const BUILT = /(\.d\.ts|\.js)(\.map)?$/;
 const BUNDLED = /^dist\/(command|library|ui)\//;
-/** Browsers run it: it is bundled from its sources, and nothing else imports it. */
+/**
+ * Returns whether a file belongs to the web UI. The UI is bundled directly from its sources for
+ * browsers, and no other code imports it.
+ */
 const isOfPage = (file) => file.startsWith('src/ui/');
 
 const LIBRARY = join(root, 'dist', 'library');
@@ -51,7 +55,10 @@ function compile(config) {
   });
 }
 
-/** Nine of ten declarations are of modules that no entry shows anything of: a seventh of the package. */
+/**
+ * Deletes the .d.ts files that no entry point references. They are nine out of ten declaration
+ * files, and a seventh of the package size.
+ */
 function removeInnerTypes() {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const entries = Object.values(exports).flatMap(({ types }) => types ?? []);
@@ -60,7 +67,7 @@ function removeInnerTypes() {
   for (const path of types) if (!shown.has(join(root, path))) rmSync(join(root, path));
 }
 
-/** The command under node_modules/.bin, so that `npx rollcall` works in this folder. */
+/** Links the CLI into node_modules/.bin, so that `npx rollcall` works in this directory. */
 export function linkCommand() {
   const link = join(root, 'node_modules', '.bin', 'rollcall');
   const target = join(root, 'dist', 'command', 'main.js');
@@ -85,7 +92,8 @@ function removeOrphans() {
   const built = listFiles('dist').filter((file) => BUILT.test(file) && !BUNDLED.test(file));
   const orphans = built.filter((file) => !existsSync(sourceOf(file)));
   for (const orphan of orphans) rmSync(join(root, orphan));
-  // The compiler believes its own notes; without them it writes everything again.
+  // The compiler trusts its incremental build info even if outputs are missing. Deleting that file
+  // forces it to emit everything again.
   const incomplete = listFiles('src').some(
     (file) => !isOfPage(file) && !existsSync(outputOf(file)),
   );

@@ -1,7 +1,8 @@
 /**
- * Puts the compiled modules of the command line into dist/command, and those that other programs import into dist/library:
- * a few files in place of hundreds. Finding and loading each alone was a quarter of what a member needs to start, and the
- * names by which they found each other were a tenth of the package. Packages stay outside, so that they can be updated alone.
+ * Bundles the compiled CLI into dist/command and the library entry points into dist/library,
+ * reducing hundreds of modules to a few files. Resolving and loading separate modules took a
+ * quarter of a member's startup time, and their import and export names made up a tenth of the
+ * package. Dependencies stay external, so that they can be updated independently.
  */
 import { chmodSync, readFileSync, rmSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
@@ -12,26 +13,41 @@ import { root } from './staleness.mjs';
 const COMMAND = join(root, 'dist', 'command');
 const LIBRARY = join(root, 'dist', 'library');
 
-/** What is started by its path: the command, and what it starts itself, beside it. */
+/**
+ * Modules that are started by file path: the CLI itself, and the programs that it spawns from the
+ * same directory.
+ */
 const STARTED = {
   main: 'cli/main.js',
   thread: 'cli/commands/bench/thread.js',
   'web-server': 'cli/demo/web-server.js',
 };
 
-/** Nearly every command needs most of them, and none of them loads a package: one file in place of thirty. */
+/**
+ * A single chunk for about thirty core modules. Nearly every command needs most of them, and none
+ * imports an external package.
+ */
 const CORE = {
   name: 'core',
   test: /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen(?![\\/]descriptors)|catalog)[\\/]/,
 };
 
-/** Smaller to load, and to download. Functions keep their names, for whoever reads a trace. */
+/**
+ * Minification options that reduce load time and download size. Function names are kept, so that
+ * stack traces stay readable.
+ */
 const SMALL = { compress: true, mangle: { keepNames: true }, codegen: true };
 
-/** Of members, which tests of applications start: nobody steps through them there. */
+/**
+ * Matches server modules. The library includes them only for the test cluster, where users do not
+ * step through them, so they can be minified.
+ */
 const OF_MEMBERS = /[\\/]dist[\\/](server|protocols|api|storage|state|raft|transport)[\\/]/;
 
-/** As a part of a program in the older form, which has its names to itself. */
+/**
+ * Minification options for a CommonJS chunk. Its top-level names are private to the chunk, so they
+ * can be mangled too.
+ */
 const SMALL_PART = {
   ...SMALL,
   mangle: { toplevel: true, keepNames: { class: true, function: false } },
@@ -48,7 +64,7 @@ const smallMembers = {
       const users = chunks.filter(({ imports }) => imports.includes(chunk.fileName));
       return !chunk.isEntry && users.every((user) => theirs.has(user));
     };
-    // What nobody else loads is theirs as well, and so on.
+    // A chunk that only server chunks import is a server chunk too. Repeat until no more are found.
     for (let found = [...theirs]; found.length > 0; ) {
       found = chunks.filter((chunk) => !theirs.has(chunk) && isTheirs(chunk));
       for (const chunk of found) theirs.add(chunk);
@@ -69,7 +85,8 @@ export async function bundleCommand() {
   await bundle.write({
     dir: COMMAND,
     entryFileNames: '[name].js',
-    // Beside the entries: what they start, they find there.
+    // Keep the chunks next to the entry points, because they locate the programs that they spawn
+    // relative to their own path.
     chunkFileNames: '[name].js',
     codeSplitting: { groups: [CORE] },
     minify: SMALL,
@@ -78,7 +95,10 @@ export async function bundleCommand() {
   chmodSync(join(COMMAND, 'main.js'), 0o755);
 }
 
-/** Each entry of the package at its place, what they share beside them, and all that a program runs readable, for whoever debugs it. */
+/**
+ * Bundles each entry point of the package to its exported path, with shared chunks in shared/.
+ * Client code is not minified, so that users can debug it.
+ */
 export async function bundleLibrary() {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const names = Object.values(exports).flatMap(({ default: path }) =>
@@ -89,7 +109,8 @@ export async function bundleLibrary() {
   const bundle = await rolldown({ input, platform: 'node', external: isPackage, plugins });
   await bundle.write({
     dir: LIBRARY,
-    // The one form that every loader takes, so that there is never a second copy of it in a process.
+    // CommonJS is the only format that both `import` and `require` can load, so a process never
+    // ends up with two copies of the library.
     format: 'cjs',
     esModule: true,
     entryFileNames: '[name].js',

@@ -1,6 +1,7 @@
 /**
- * docs/reference/cli.md, generated from the commands themselves, so that it never says what is not so.
- * `node scripts/cli-docs.mjs` prints it, `--write` writes it; a test compares. Needs the built package.
+ * Generates docs/reference/cli.md from the command definitions, so that the reference cannot drift
+ * from the CLI. `node scripts/cli-docs.mjs` prints the document and `--write` writes it. A test
+ * checks that the committed file is up to date. Requires the built package.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,7 +36,7 @@ one sequence, and each event as one document. Later versions may add fields, and
 \`register\` and \`lock\` end with the exit code of the command that they run.
 `;
 
-/** The whole page. */
+/** Renders the complete CLI reference as Markdown. */
 export function renderCliDocs(program) {
   const commands = visible(program);
   const contents = groupsOf(commands).map(
@@ -70,7 +71,7 @@ function linkTo(command) {
   return `[${command.name()}](#${anchor})`;
 }
 
-/** A command, and the commands below it. */
+/** Renders the Markdown sections for a command and, recursively, its subcommands. */
 function sectionsOf(command) {
   const help = command.createHelp();
   const inner = visible(command);
@@ -125,7 +126,7 @@ function code(text) {
   return `\`${text.replaceAll('|', '\\|')}\``;
 }
 
-/** Examples, and what else a command's help says after its options. */
+/** Renders the text that a command's help prints after the options, such as examples. */
 function furtherHelp(command) {
   let text = '';
   const write = (piece) => {

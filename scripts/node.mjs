@@ -1,7 +1,8 @@
 /**
- * Runs a script on another Node.js than this one: a program that is named by its path, or a release that `micromamba` takes
- * from conda-forge and that stays beside the project's own packages. What the script starts runs on that Node too, by path
- * and by name.
+ * Runs a script on a different Node.js version. The version is either an executable given by path,
+ * or a release that `micromamba` installs from conda-forge and that is cached in
+ * node_modules/.cache. Child processes of the script use the same Node.js, whether they start it by
+ * path or by name.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
@@ -10,10 +11,16 @@ import { root } from './staleness.mjs';
 
 const VERSION = /^\d+(\.\d+){0,2}$/;
 const CACHE = join(root, 'node_modules', '.cache');
-/** Beside it lie programs, as an openssl, that must not take the place of the machine's own. */
+/**
+ * Subdirectory that contains only a link to `node`, for use in PATH. Conda's bin directory has
+ * other programs, such as openssl, that must not shadow those of the system.
+ */
 const ALONE = 'alone';
 
-/** Takes `--node WHICH` out of the arguments: 24, 24.3, 24.3.1, or the path of a program. */
+/**
+ * Removes the `--node` option from the arguments. Its value is a version (24, 24.3, 24.3.1) or the
+ * path of a Node.js executable.
+ */
 export function takeNode(args) {
   const at = args.findIndex((arg) => arg === '--node' || arg.startsWith('--node='));
   if (at === -1) return { rest: args };
@@ -26,7 +33,10 @@ export function takeNode(args) {
   return { which, rest: args.toSpliced(at, joined === undefined ? 2 : 1) };
 }
 
-/** Answers the script's exit code. Throws when that very Node cannot be had: no other takes its place. */
+/**
+ * Runs the script on the requested Node.js and returns its exit code. Throws if that exact Node.js
+ * is unavailable; there is no fallback to another version.
+ */
 export function runOnNode(which, script, args) {
   const node = VERSION.test(which) ? join(installedNode(which), ALONE, 'node') : resolve(which);
   process.stderr.write(`node   ${versionOf(node)}\n`);
@@ -35,7 +45,7 @@ export function runOnNode(which, script, args) {
     env: {
       ...process.env,
       PATH: [dirname(node), process.env.PATH].join(delimiter),
-      // By these npm says which Node runs it, and its own children ask for it.
+      // npm uses these variables to tell its child processes which Node.js executable to run.
       NODE: node,
       npm_node_execpath: node,
     },
@@ -43,7 +53,10 @@ export function runOnNode(which, script, args) {
   return status ?? 1;
 }
 
-/** The folder that holds that release, with its npm: bin, lib and more. It is installed unless it is there already. */
+/**
+ * Returns the directory of a Node.js release (bin, lib and so on, including npm). Installs the
+ * release first if it is not cached.
+ */
 export function installedNode(version) {
   const folder = join(CACHE, `node-${version}`);
   if (!existsSync(join(folder, ALONE))) install(folder, version);
@@ -65,7 +78,8 @@ function install(folder, version) {
   const args = ['create', '--yes', '--quiet', ...from, ...places, `nodejs=${version}`];
   const { status, stderr, error } = spawnSync('micromamba', args, { encoding: 'utf8' });
   if (status === 0) {
-    // Last of all: what was interrupted is done again.
+    // This directory marks the installation as complete, so it is created last. An interrupted
+    // installation is then repeated on the next run.
     mkdirSync(join(folder, ALONE));
     symlinkSync('../bin/node', join(folder, ALONE, 'node'));
     return;

@@ -1,7 +1,7 @@
-/** Runs npm: the one that runs this script, where there is one. */
+/** Runs npm from build scripts. Uses the npm that started the current script, if there is one. */
 import { spawnSync } from 'node:child_process';
 
-/** `options` as for spawnSync, whose result is answered. */
+/** Runs npm synchronously. Takes the options of `spawnSync` and returns its result. */
 export function npm(args, options) {
   const self = process.env.npm_execpath;
   const [command, ...prefix] = self ? [process.execPath, self] : ['npm'];

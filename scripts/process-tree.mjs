@@ -1,4 +1,4 @@
-/** Ends a tree of processes, so that an interrupted test run leaves none behind. */
+/** Kills a process tree, so that an interrupted test run leaves no processes behind. */
 import { spawnSync } from 'node:child_process';
 
 /** Sends SIGKILL to every descendant of `pid`, but not to `pid`. Does nothing where `ps` is missing. */
@@ -12,7 +12,7 @@ export function killDescendants(pid) {
     try {
       process.kill(descendant, 'SIGKILL');
     } catch {
-      // It has exited since the listing.
+      // The process has already exited since `ps` listed it.
     }
   }
 }

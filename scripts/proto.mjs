@@ -1,8 +1,12 @@
 /**
- * Writes src/gen: TypeScript types of the messages, enums and services in proto/rollcall/v1, as the codecs of src/rpc
- * give them, the tags of their fields for what is written by hand, and what programs must find without a file beside
- * them, for they may be bundled into one: the .proto files and the version of the package. Run it after changing either;
- * `--check` only tells whether the committed files are fresh.
+ * Code generator for src/gen. Run it after changing a .proto file or the package version. With
+ * `--check`, it only reports whether the committed files are up to date. It generates:
+ *
+ * - TypeScript types for the messages, enums and services in proto/rollcall/v1, in the shape that
+ *   the codecs in src/rpc produce.
+ * - Protobuf field tags for the hand-written encoders.
+ * - The .proto sources and the package version as constants, because a program that is bundled into
+ *   a single file cannot read them from disk.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -26,7 +30,7 @@ const REFLECTED = [
 const NUMBERS = new Set(['double', 'float', 'int32', 'uint32', 'sint32', 'fixed32', 'sfixed32']);
 const LONGS = new Set(['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64']);
 
-/** File name in src/gen → text. */
+/** Returns a map from each file name in src/gen to its generated content. */
 export function generate() {
   const root = new protobuf.Root();
   root.resolvePath = (_origin, target) => PROTO + target;
@@ -51,8 +55,8 @@ export function generate() {
 }
 
 /**
- * What stands in front of a field on the wire, for those that are written by hand: one in ten. The others would take some
- * kilobytes of the package.
+ * Generates the protobuf wire tags, but only for the fields that hand-written encoders use (about
+ * one in ten). The other tags would add several kilobytes to the package.
  */
 function tagsText(all) {
   const used = tagsInSources();
@@ -69,7 +73,7 @@ function tagsText(all) {
   ].join('\n');
 }
 
-/** Named as `tags.MESSAGE_FIELD`. */
+/** Returns the names of the tag constants that the sources reference as `tags.MESSAGE_FIELD`. */
 function tagsInSources() {
   const sources = readdirSync(SOURCES, { recursive: true }).filter((path) => path.endsWith('.ts'));
   const texts = sources.map((path) => readFileSync(SOURCES + path, 'utf8'));
@@ -183,7 +187,10 @@ function messageText(type, use) {
   return `${doc}export interface ${type.name} {\n${lines.join('\n')}\n}`;
 }
 
-/** As the formatter would have it. */
+/**
+ * Formats a union type as the code formatter would: on one line if it fits, otherwise one variant
+ * per line.
+ */
 function union(names, of) {
   const inline = names.join(' | ');
   return `  readonly ${of}?: ${inline};`.length <= LINE_MAX

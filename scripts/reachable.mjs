@@ -1,12 +1,20 @@
-/** What built files lead to: other files beside them, and packages. Of programs what they load, of declarations what they show. */
+/**
+ * Walks the import graph of built files to find the files and packages that they depend on. For
+ * JavaScript files these are the modules loaded at run time; for .d.ts files, the types that they
+ * reference.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const NAMED = /(?:\bfrom |\bimport\(|\brequire\()["']([^"']+)["']/g;
 
-/** `files`: by their paths. `packages`: by their names, those of Node.js left out. */
+/**
+ * Returns the paths of all files reachable from `entries`, and the names of the packages that they
+ * import, excluding Node.js built-ins.
+ */
 export function reachableFrom(entries) {
-  // A set is walked through what is added to it meanwhile.
+  // Iterating a Set also visits the items added during the iteration, so `files` doubles as the
+  // work queue.
   const files = new Set(entries);
   const packages = new Set();
   for (const file of files) {
@@ -18,7 +26,10 @@ export function reachableFrom(entries) {
   return { files, packages };
 }
 
-/** A declaration names the program beside which the other declaration lies. */
+/**
+ * Resolves an import to a file name. An import in a .d.ts file names a .js file, but refers to the
+ * .d.ts file next to it.
+ */
 const ofSameKind = (file, name) => (file.endsWith('.d.ts') ? name.replace(/\.js$/, '.d.ts') : name);
 
 const packageOf = (name) => /^(@[^/]+\/)?[^/]+/.exec(name)[0];

@@ -1,6 +1,7 @@
 /**
- * Makes what a release consists of, in one folder: `npm run release [-- --out FOLDER]`. It publishes nothing; its last line is the
- * command that does. docs/internals/releasing.md says what each file is for.
+ * Builds all release artifacts into one directory: `npm run release [-- --out DIR]`. The script
+ * publishes nothing; its last line of output is the command that publishes.
+ * docs/internals/releasing.md describes each artifact.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,14 +19,18 @@ const SUMS = 'SHA256SUMS';
 const { values } = parseArgs({
   options: {
     out: { type: 'string', default: 'release' },
-    // Of another processor, and runs here by emulation.
+    // Path of a Node.js executable for another CPU architecture, which runs on this machine under
+    // emulation.
     'other-node': { type: 'string' },
   },
 });
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const { name, version, repository } = manifest;
 
-/** Empty, or without what an earlier release has left there: nothing else is taken away. */
+/**
+ * Creates an empty output directory. Deletes existing contents only if they come from an earlier
+ * release, and throws otherwise.
+ */
 function prepare(folder) {
   const names = existsSync(folder) ? readdirSync(folder) : [];
   if (names.length > 0 && !names.includes(SUMS))
@@ -34,7 +39,7 @@ function prepare(folder) {
   mkdirSync(folder, { recursive: true });
 }
 
-/** Of this version in the changelog, or of what has no version yet. */
+/** Returns the changelog section for this version, or the "Unreleased" section if there is none. */
 function notes() {
   const sections = readFileSync(join(root, 'CHANGELOG.md'), 'utf8').split(/^(?=## )/m);
   const named = (title) => sections.find((section) => section.startsWith(`## ${title}`));
@@ -44,13 +49,16 @@ function notes() {
   return withLiveLinks(text, { ...place, version });
 }
 
-/** What is installed with `rollcall`; that of `rollcall-client` is a part of it. */
+/**
+ * Returns the CycloneDX SBOM of the production dependencies of `rollcall`. Those of
+ * `rollcall-client` are a subset.
+ */
 function contents() {
   const asked = ['sbom', '--omit=dev', '--sbom-format=cyclonedx'];
   const { status, stdout, stderr } = npm(asked, { cwd: root, maxBuffer: 64 * 1024 * 1024 });
   if (status !== 0) throw new Error(`npm sbom failed\n${stderr}`);
   const list = JSON.parse(stdout);
-  // npm names it after the folder of this clone.
+  // npm names the root component after the checkout directory, so set the package name instead.
   list.metadata.component.name = name;
   return `${JSON.stringify(list, undefined, 2)}\n`;
 }

@@ -1,13 +1,17 @@
 /**
- * What `npm start` and `npm test` run first: installs, builds and links, each only when stale, so
- * that a fresh clone works with nothing but Node and npm, and a second start costs milliseconds.
+ * Setup step that `npm start` and `npm test` run first. It installs, builds and links, and skips
+ * whatever is up to date. A fresh clone therefore needs only Node.js and npm, and later runs take
+ * milliseconds.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { npm } from './npm.mjs';
 import { buildIsCurrent, packagesAreCurrent, root } from './staleness.mjs';
 
-/** What package.json says: `^major.minor…` for one line of releases, `>=major…` for that one and all later. */
+/**
+ * Throws unless the running Node.js satisfies `engines.node` in package.json. Supports the forms
+ * `^major.minor…` (one release line) and `>=major…` (that line and all later ones).
+ */
 function checkNode() {
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const [major, minor] = process.versions.node.split('.').map(Number);
@@ -22,7 +26,8 @@ function checkNode() {
 function install() {
   const { status, stdout, stderr } = npm(['ci', '--no-progress'], {
     cwd: root,
-    // Set by an outer `npm --production` or by NODE_ENV; the compiler is a development package.
+    // Override a production setting inherited from `npm --production` or NODE_ENV, because the
+    // compiler is a dev dependency.
     env: { ...process.env, NODE_ENV: 'development', npm_config_omit: '' },
   });
   if (status === 0) return;
@@ -31,7 +36,10 @@ function install() {
 
 let said = false;
 
-/** One line for all steps: while one runs, what it does; then what it took. */
+/**
+ * Runs one setup step. All steps share one output line, which shows a label while the step runs and
+ * its duration afterwards.
+ */
 async function step(doing, done, work) {
   const lead = said ? '   ' : '';
   const ahead = process.stdout.isTTY ? `${lead}setup  ${doing} …` : '';
@@ -47,7 +55,8 @@ async function step(doing, done, work) {
 async function setup() {
   checkNode();
   if (!packagesAreCurrent()) await step('installing packages', 'packages installed', install);
-  // Only now: the build may need what was just installed.
+  // Import the build script only now, because it may depend on the packages that were just
+  // installed.
   const { build, linkCommand } = await import('./build.mjs');
   if (!buildIsCurrent()) await step('building', 'built', build);
   linkCommand();

@@ -1,6 +1,7 @@
 /**
- * Decides what is out of date: the installed packages against the lock file, the build against its
- * sources. By content, never by time stamps, which a clone, a copy or a cache changes at will.
+ * Staleness checks: compares the installed packages with the lock file, and the build with its
+ * sources. The checks use file contents, never timestamps, which cloning, copying or caching can
+ * change.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -10,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 export const root = fileURLToPath(new URL('..', import.meta.url));
 export const stampFile = join(root, 'dist', '.sources');
 
-/** Whether node_modules holds exactly what the lock file asks for. */
+/** Returns whether node_modules contains exactly the package versions in the lock file. */
 export function packagesAreCurrent() {
   const installed = readLock(join(root, 'node_modules', '.package-lock.json'));
   const wanted = readLock(join(root, 'package-lock.json'));
@@ -33,7 +34,7 @@ function readLock(file) {
   }
 }
 
-/** Fingerprint of everything that the build reads. */
+/** Returns a hash of all input files of the build. */
 export function sourcesFingerprint() {
   const hash = createHash('sha256');
   const settings = [
@@ -57,7 +58,10 @@ export function buildIsCurrent() {
   return readFileSync(stampFile, 'utf8') === sourcesFingerprint();
 }
 
-/** All files of ours below a folder, relative to the root, in a stable order. */
+/**
+ * Lists all files under a directory recursively, except those in node_modules. Paths are relative
+ * to the repository root and in a stable order.
+ */
 export function listFiles(folder) {
   const entries = readdirSync(join(root, folder), { withFileTypes: true });
   return entries

@@ -32,7 +32,10 @@ export class TestReport {
   #passed = 0;
   #heldOutput = '';
 
-  /** Receives the output of vitest and its workers. The latest part is held back for a failure. */
+  /**
+   * Receives the output of vitest and its workers. The most recent output is buffered and printed
+   * only when a test fails.
+   */
   output = new Writable({
     write: (chunk, _encoding, done) => {
       this.#heldOutput = `${this.#heldOutput}${chunk}`.slice(-OUTPUT_CHARS_MAX);
@@ -45,7 +48,8 @@ export class TestReport {
    * files are listed at the end.
    */
   constructor(print, { paths, timings = false }) {
-    // Each worker is piped into `output`, and one that crashes would end it for all others.
+    // Make `end` a no-op. Every worker is piped into `output`, so a worker that crashes would
+    // otherwise close the stream for all other workers.
     this.output.end = () => this.output;
     this.#paths = paths;
     this.#print = print;
@@ -143,10 +147,13 @@ export class TestReport {
     else if (note !== undefined) this.#countSkipped(module, test, note);
   }
 
-  /** `errors` are those of an earlier attempt. */
+  /**
+   * Counts a test that passed, possibly after a retry. `errors` holds the errors of its earlier
+   * attempts.
+   */
   #countPassed(module, test, errors) {
-    // vitest retries by the last error alone, so a wrong answer followed by a cleanup that timed
-    // out is retried too. It must still fail the run.
+    // vitest decides on a retry from the last error only, so it also retries an assertion failure
+    // that is followed by a cleanup timeout. Such a test must still fail the run.
     const mayRetry = FOLDERS[module.project.name]?.realTime;
     if (errors.some(({ message }) => !mayRetry || !TIMED_OUT.test(message))) {
       this.#fail(module, test, errors);
@@ -191,7 +198,10 @@ export class TestReport {
   }
 }
 
-/** The tier's folder, or its subfolder in the tiers whose subfolders run separately in CI. */
+/**
+ * Returns the suite name of a test file: the tier's directory, or its subdirectory for tiers whose
+ * subdirectories run separately in CI.
+ */
 function suiteName(project, file) {
   if (project === FRESH_SEEDS) return `test/unit with seed ${process.env.ROLLCALL_TEST_SEED}`;
   const { processes, realTime } = FOLDERS[project];
@@ -207,7 +217,10 @@ function titleOf(module, task) {
 
 const tests = (count) => `${count} ${count === 1 ? 'test' : 'tests'}`;
 
-/** The first line of a message often names only a command, and the cause follows below it. */
+/**
+ * Collapses an error message to a single line. All lines are kept because the first often names
+ * only a command, and the cause follows.
+ */
 function onOneLine(message) {
   const lines = stripVTControlCharacters(String(message)).split('\n');
   const text = lines.map((line) => line.trim()).filter((line) => line !== '');

@@ -77,7 +77,8 @@ async function runChecks(report) {
 }
 
 async function runTests(report, { tier, paths, name, update, shard }) {
-  // Imported late: in a fresh clone the package is installed by the first import of this file.
+  // vitest is imported dynamically because, in a fresh clone, it is only installed when this file's
+  // first import (the setup script) runs.
   const { startVitest } = await import('vitest/node');
   const options = {
     root,
@@ -96,7 +97,7 @@ async function runTests(report, { tier, paths, name, update, shard }) {
 /** Gives the run its own temporary directory, and fails it if files or processes are left behind. */
 async function withLeakCheck(report, run) {
   const directory = mkdtempSync(join(tmpdir(), 'rollcall-'));
-  // Like /tmp, because some tests start members as another user.
+  // Make the directory world-writable like /tmp, because some tests start members as another user.
   chmodSync(directory, 0o1777);
   process.env.TMPDIR = directory;
   // vitest calls process.exit on SIGINT and SIGTERM, so this runs then too.
@@ -147,5 +148,5 @@ try {
   process.stderr.write(`test: ${error.message}\n`);
   process.exitCode = 1;
 }
-// A leaked handle has been reported, and must not keep the run from ending.
+// Exit explicitly, so that a leaked handle (already reported above) cannot keep the process alive.
 process.stdout.write('', () => process.exit());

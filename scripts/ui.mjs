@@ -1,6 +1,7 @@
 /**
- * Bundles the page that members show to browsers into dist/ui: one document, one script and one style sheet, whose names
- * change with their contents, so that browsers may keep them for ever. What only some need is a script of its own.
+ * Bundles the web UI into dist/ui: one HTML document, one script and one style sheet. Asset names
+ * contain a content hash, so browsers can cache them indefinitely. Code that only some views need
+ * is split into separate chunks.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,7 +13,10 @@ const SOURCE = join(root, 'src', 'ui');
 const PAGE = join(root, 'dist', 'ui');
 const ASSETS = join(PAGE, 'assets');
 
-/** Their licences ask to be named where their code is. */
+/**
+ * Third-party packages bundled into the web UI. Their licenses require that the license text ships
+ * with their code.
+ */
 const BUNDLED_PACKAGES = ['preact', '@preact/signals', '@preact/signals-core', 'diff'];
 
 export async function bundlePage() {
@@ -49,7 +53,10 @@ async function bundleScript() {
 
 const readSource = (name) => readFileSync(join(SOURCE, name), 'utf8');
 
-/** Indentation goes too; line ends stay, since some of them part selectors. */
+/**
+ * Strips comments and indentation from CSS. Keeps line breaks, because some of them separate
+ * selectors.
+ */
 const withoutComments = (css) => css.replace(/\/\*.*?\*\//gs, '').replace(/\n\s+/g, '\n');
 
 function writeHashed(name, text) {

@@ -1,7 +1,9 @@
 #!/bin/sh
-# Keeps an IPv4 address on this machine for as long as `rollcall lock` runs it. As root, on Linux:
+# Holds a floating IPv4 address on this machine for as long as `rollcall lock` runs this script.
+# Run it as root, on Linux:
 #   rollcall lock vip -- ./hold-ip.sh 10.0.0.100/24 eth0 [CHECK...]
-# CHECK is a command that says whether the server behind the address is well. Once it has failed three times in a row, the address moves on.
+# CHECK is a health check command for the server behind the address. After three consecutive
+# failures, the address fails over to another machine.
 set -u
 
 [ $# -ge 2 ] && [ -n "${ROLLCALL_LOCK:-}" ] || {
@@ -11,8 +13,9 @@ set -u
 address=$1 ip=${1%/*} interface=$2
 shift 2
 
-# The kernel removes the address after so many seconds, unless it is renewed: also when everything here hangs or was killed.
-# A lock passes on after no less than six.
+# Lifetime of the address in seconds. The kernel removes the address unless it is renewed in time,
+# even if these processes hang or are killed. The lock passes to another machine after six seconds
+# at the earliest.
 LIFE=3
 
 fail() {
@@ -20,12 +23,14 @@ fail() {
   exit 1
 }
 
-# How often a process has waited for something, as the kernel counts it: while it hangs, that stands still. Nothing: it has ended.
+# Prints the kernel's count of a process's voluntary context switches. The count stops increasing
+# while the process hangs. Prints nothing if the process has exited.
 waits_of() {
   sed -n 's/^voluntary_ctxt_switches:[^0-9]*//p' "/proc/$1/status" 2>/dev/null
 }
 
-# If this script alone hangs, nobody renews the address, and nobody else gets the lock: so it is killed.
+# Watchdog: kill this script if it hangs while `rollcall` keeps running. Otherwise the address would
+# expire while the lock stays held, and no other machine could take over.
 (
   before=
   while now=$(waits_of $$) && [ -n "$now" ]; do
@@ -35,7 +40,8 @@ waits_of() {
   done
 ) </dev/null >/dev/null 2>&1 &
 
-# `rollcall` looks ten times a second whether the lock is still ours. While it hangs, somebody else may get that.
+# `rollcall` checks ten times per second that it still holds the lock. If it hangs, another machine
+# may acquire the lock, so the address is renewed only while `rollcall` makes progress.
 waits=
 is_watched() {
   before=$waits
@@ -47,7 +53,8 @@ is_here() {
   [ -n "$(ip -4 address show dev "$interface" to "$ip")" ]
 }
 
-# The one before us may have been killed: then its kernel removes the address in a moment.
+# Checks with ARP that no other machine has the address. If the previous lock holder was killed, its
+# kernel removes the address within a few seconds.
 is_free() {
   arping -q -D -c 1 -w 1 -I "$interface" "$ip"
   case $? in
@@ -57,7 +64,7 @@ is_free() {
   esac
 }
 
-# Clients hear at once that their connections are gone, and connect again.
+# Resets the TCP connections to the address, so that clients notice immediately and reconnect.
 cut_connections() {
   ss -K -t -n src "$ip" >/dev/null 2>&1
 }
@@ -83,7 +90,7 @@ while :; do
   elif is_here || is_free; then
     taken=0
     ip address replace "$address" dev "$interface" valid_lft "$LIFE" preferred_lft "$LIFE" || fail "$ip was not added to $interface"
-    # Neighbours that still know another machine for it learn better, each second.
+    # Send a gratuitous ARP every second, so that neighbors update stale ARP cache entries.
     arping -q -U -c 1 -I "$interface" "$ip" &
   else
     taken=$((taken + 1))

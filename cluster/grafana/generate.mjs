@@ -1,6 +1,7 @@
 /**
- * The dashboards of cluster/grafana, made from cluster/grafana/source. `node cluster/grafana/generate.mjs` names them, `--write`
- * writes them; a test compares.
+ * Generates the Grafana dashboards in cluster/grafana from the definitions in
+ * cluster/grafana/source. `node cluster/grafana/generate.mjs` lists the output files and `--write`
+ * writes them. A test checks that the committed files are up to date.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,14 +21,14 @@ const CLUSTER = {
   query: 'label_values(rollcall_build_info, cluster)',
 };
 
-/** What Prometheus is asked by them, `$variables` and all. */
+/** All PromQL queries of the dashboards, with Grafana's `$variables` left unexpanded. */
 export const QUERIES = ALL.flatMap(({ title, panels }) =>
   panels.flatMap(({ title: panel, targets = [] }) =>
     targets.map(({ expr }) => ({ title: `${title}: ${panel}`, expr })),
   ),
 );
 
-/** Each file. */
+/** Returns the path and JSON text of each dashboard file. */
 export function renderDashboards() {
   return ALL.map((dashboard) => {
     const path = join(FOLDER, `${dashboard.uid.replace('rollcall-', '')}.json`);
@@ -57,7 +58,10 @@ function datasource() {
   return { name: 'datasource', label: 'Prometheus', type: 'datasource', query: 'prometheus' };
 }
 
-/** "All" also finds series that lack the label, as those of a cluster without a name. */
+/**
+ * Renders a dashboard template variable. Its "All" value also matches series without the label,
+ * such as those of an unnamed cluster.
+ */
 function variable({ name, label, query }) {
   return {
     name,

@@ -1,6 +1,7 @@
 /**
- * The image of cluster/docker as an archive that `docker load` and `podman load` take, made without an engine: its file system is
- * built by the steps of the Dockerfile. Beside it the compose file of its members alone.
+ * Builds the container image of cluster/docker without a container engine, as an archive for
+ * `docker load` or `podman load`. The root file system is built by running the steps of the
+ * Dockerfile. Also writes a Compose file that contains only the cluster members.
  */
 import { createHash } from 'node:crypto';
 import { createReadStream, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,13 +14,16 @@ import { root } from '../staleness.mjs';
 import { buildImage, run } from './rootfs.mjs';
 
 const FOLDER = join(root, 'cluster', 'docker');
-/** An engine puts its own there: what stands there now is of this machine. */
+/**
+ * Paths excluded from the image layer. The container engine mounts its own files there, and the
+ * current contents belong to the build machine.
+ */
 const MOUNTED = ['proc/*', 'sys/*', 'dev/*', 'etc/resolv.conf', 'etc/hosts', 'etc/hostname'].map(
   (path) => `--exclude=./${path}`,
 );
 const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 
-/** Why it cannot be made here, if so. */
+/** Returns the reason why the image cannot be built on this machine, or undefined if it can. */
 export function noImage() {
   if (process.getuid?.() !== 0) return 'that takes root';
   try {
@@ -30,7 +34,10 @@ export function noImage() {
   }
 }
 
-/** `folder`: has the packed `rollcall`, and gets the archive and the compose file. */
+/**
+ * Writes the image archive and the Compose file to `folder`, which must already contain the packed
+ * `rollcall` tarball.
+ */
 export async function makeImage(folder, version) {
   const work = mkdtempSync(join(tmpdir(), 'rollcall-image-'));
   try {
@@ -45,7 +52,9 @@ export async function makeImage(folder, version) {
   }
 }
 
-/** One layer, what is said of it, and its name. */
+/**
+ * Writes the image archive: a single layer, the image config, and a manifest with the image tag.
+ */
 async function archive(image, { work, folder, version }) {
   const layer = join(work, 'layer.tar');
   run('tar', ['--numeric-owner', '--sort=name', ...MOUNTED, '-C', image.root, '-cf', layer, '.']);
@@ -55,7 +64,8 @@ async function archive(image, { work, folder, version }) {
   const manifest = [{ Config: 'config.json', RepoTags: tags, Layers: ['layer.tar.gz'] }];
   writeFileSync(join(work, 'manifest.json'), JSON.stringify(manifest));
   const name = `rollcall-${version}-image-${ARCHITECTURES[process.arch]}.tar`;
-  // Podman takes a small layer, and no small archive.
+  // Compress the layer instead of the archive: Podman accepts a compressed layer but not a
+  // compressed archive.
   run('gzip', [layer]);
   const parts = ['manifest.json', 'config.json', 'layer.tar.gz'];
   run('tar', ['-cf', join(folder, name), '-C', work, ...parts]);
@@ -87,7 +97,10 @@ function configOf(image, digest) {
   };
 }
 
-/** Without what watches them, whose settings are in the repository. */
+/**
+ * Returns the Compose file with only the cluster members. The monitoring services are left out
+ * because their configuration files exist only in the repository.
+ */
 function membersAlone(version) {
   const text = readFileSync(join(FOLDER, 'compose.yaml'), 'utf8');
   const { name, services, volumes } = parse(text, { merge: true });

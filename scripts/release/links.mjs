@@ -1,6 +1,7 @@
 /**
- * Documents in a package lie apart from the rest of the repository. What they link to is in the package too, or at the repository's
- * public address; where neither has it, the words stay and the link goes.
+ * Rewrites links in Markdown documents that ship in an npm package, where the rest of the
+ * repository is missing. A link to a packaged file stays as it is. Any other relative link points
+ * to the public repository, or becomes plain text if there is no repository URL.
  */
 import { posix } from 'node:path';
 
@@ -8,7 +9,10 @@ const ELSEWHERE = /^(https?:|mailto:|#)/;
 const PICTURE = /<picture>[\s\S]*?<\/picture>\n*/g;
 const LINK = /(!?)\[((?:[^[\]]|\[[^\]]*\])*)\]\(([^)\s]+)\)/g;
 
-/** `name`: of the document in the package. `packed`: the names of all that is there. `repository`: its address, if it has one. */
+/**
+ * Rewrites the links of one document. `name` is the document's path in the package, `packed` is the
+ * set of all paths in the package, and `repository` is the repository URL, if there is one.
+ */
 export function withLiveLinks(text, { name, packed, repository, version }) {
   const place = (link, kind) => {
     if (ELSEWHERE.test(link)) return link;
@@ -27,7 +31,7 @@ export function withLiveLinks(text, { name, packed, repository, version }) {
     });
 }
 
-/** Of package.json's `repository`, the address that a browser opens. */
+/** Converts the `repository` field of package.json to a URL that a browser can open. */
 export function addressOf(repository) {
   const url = typeof repository === 'string' ? repository : repository?.url;
   return url?.replace(/^git\+/, '').replace(/\.git$/, '');

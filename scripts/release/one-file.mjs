@@ -1,7 +1,8 @@
 /**
- * The command as one file that runs without Node.js: the Node.js that runs this script, with the bundled command inside, as Node's
- * "single executable applications" have it. What the command reads beside itself travels in it. Only the native part of LevelDB has
- * to be a file for a moment, and only where a member runs.
+ * Builds the CLI as a Node.js single executable application (SEA), which runs without an installed
+ * Node.js. The executable is a copy of the Node.js binary with the bundled CLI injected. Files that
+ * the CLI reads from its package are embedded as assets. Only LevelDB's native addon is briefly
+ * written to disk, and only when a member runs.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +21,10 @@ const PROGRAM = 'main.cjs';
 const COMPILED = 'compiled';
 const REHEARSAL = join(root, 'scripts', 'release', 'rehearsal.mjs');
 
-/** Started by their paths; here these paths name what is inside. */
+/**
+ * Programs that are normally started by their file path. In the single executable, these file names
+ * select the embedded program.
+ */
 const PROGRAMS = {
   'main.js': join(COMMAND, 'main.js'),
   'web-server.js': join(COMMAND, 'demo', 'web-server.js'),
@@ -30,7 +34,11 @@ const FILES = '\0files';
 const LEVEL = 'level.node';
 const THREAD = 'thread.js';
 
-/** As `node FILE` would, for programs of ours that start each other; `rollcall register` names itself to start again below a shell. */
+/**
+ * Source of the entry point. It emulates `node FILE` for Rollcall programs that spawn each other.
+ * It also accepts its own path as the first argument, which `rollcall register` passes when it
+ * restarts itself under a shell.
+ */
 const entry = `
   import { basename, dirname } from 'node:path';
   const programs = {
@@ -46,7 +54,10 @@ const entry = `
   process.argv = [self, isOurs ? first : self, ...args];
   (programs[basename(first)] ?? programs['main.js'])();`;
 
-/** In place of node:fs/promises, where a member reads files of its own package. */
+/**
+ * Returns the source of a replacement for node:fs/promises that serves embedded assets. It is used
+ * where a member reads files from its own package.
+ */
 const filesModule = (names) => `
   import { getAsset, getRawAsset } from 'node:sea';
   const names = ${JSON.stringify(names)};
@@ -59,7 +70,10 @@ const filesModule = (names) => `
   export const readdir = async (path) =>
     names.filter((name) => path.endsWith(name.replace(/\\/[^/]*$/, ''))).map((name) => name.replace(/.*\\//, ''));`;
 
-/** The command with what the engine has compiled of it: compiling that anew was a third of what a member needs to start. */
+/**
+ * Source of the startup script, which runs the bundled CLI with its V8 code cache. Without the
+ * cache, compilation took a third of a member's startup time.
+ */
 const START = `
   const { dirname } = require('node:path');
   const { getAsset, getRawAsset } = require('node:sea');
@@ -68,7 +82,10 @@ const START = `
   const script = new Script(getAsset('${PROGRAM}', 'utf8'), { filename: '${PROGRAM}', cachedData });
   script.runInThisContext()(require, process.execPath, dirname(process.execPath));`;
 
-/** The engine says nothing when it refuses what was compiled, and compiles anew. */
+/**
+ * Source of a script that verifies that V8 accepts the code cache. V8 otherwise rejects a cache
+ * silently and recompiles.
+ */
 const TAKE = `
   const { readFileSync } = require('node:fs');
   const { Script } = require('node:vm');
@@ -76,7 +93,10 @@ const TAKE = `
   const script = new Script(readFileSync(program, 'utf8'), { cachedData: readFileSync(compiled) });
   if (script.cachedDataRejected) throw new Error('the engine refuses what it has compiled itself');`;
 
-/** The system loads it from a file. Its folder is ours alone, and gone as soon as it is loaded. */
+/**
+ * Source of the loader for LevelDB's native addon. The OS can load an addon only from a file, so
+ * the loader writes it to a private temporary directory and deletes that right after loading.
+ */
 const LOAD_LEVEL = `
   const { mkdtempSync, rmSync, writeFileSync } = require('node:fs');
   const { tmpdir } = require('node:os');
@@ -90,7 +110,10 @@ const LOAD_LEVEL = `
     rmSync(folder, { recursive: true, force: true });
   }`;
 
-/** By the end of a module's path, what is different in one file. */
+/**
+ * Source patches that modules need in the single executable, keyed by the suffix of the module
+ * path.
+ */
 const CHANGES = {
   '/dist/cli/main.js': asFunction,
   '/dist/cli/demo/web-server.js': asFunction,
@@ -113,7 +136,10 @@ const CHANGES = {
     ),
 };
 
-/** A script cannot wait at its top: what follows the imports becomes a function. */
+/**
+ * Wraps the code after the imports in an async function, because a CommonJS script cannot use
+ * top-level await.
+ */
 function asFunction(code) {
   const [, imports, rest] = /^(?:#!.*\n)?((?:import [^;]*;\s*)*)([\s\S]*)$/.exec(code);
   return `${imports}\n(async () => {\n${rest}\n})();`;
@@ -136,7 +162,10 @@ const inOneFile = (names) => ({
   },
 });
 
-/** The names in `CHANGES` of which a module was found. Of any other the file has moved. */
+/**
+ * Keys of `MODULE_PATCHES` that matched a module. A key that never matches means that the file has
+ * moved.
+ */
 const met = new Set();
 
 async function bundle(input, file, names) {
@@ -145,14 +174,18 @@ async function bundle(input, file, names) {
   await build.close();
 }
 
-/** `program`: a file with the bundled command, which becomes a function. Answers a file with what the engine has compiled of it. */
+/**
+ * Runs the bundled CLI once to generate its V8 code cache, and returns the path of the cache file.
+ * First wraps the code in the file `program` in a function.
+ */
 function rehearse(node, program, level, work) {
   writeFileSync(
     program,
     `(function (require, __filename, __dirname) {${readFileSync(program, 'utf8')}\n})`,
   );
   const compiled = join(work, COMPILED);
-  // Its ports are free there: each address that begins so is of this machine.
+  // Use a random loopback address, on which the member's default ports are free. All of 127.0.0.0/8
+  // is local.
   const host = `127.${[254, 254, 253].map((most) => 1 + Math.floor(Math.random() * most)).join('.')}`;
   const member = ['--name', 'r1', '--listen', host, '--initial-members', `r1=${host}:8656`];
   run(
@@ -170,11 +203,17 @@ function rehearse(node, program, level, work) {
   return compiled;
 }
 
-/** What it says is shown only when it fails. No settings of this environment reach it, neither the engine's nor a member's. */
+/**
+ * Runs a program and shows its output only if it fails. The environment is empty, so that no V8
+ * options or member settings leak in.
+ */
 const run = (program, ...args) =>
   execFileSync(program, args, { stdio: 'pipe', env: {}, encoding: 'utf8' });
 
-/** Why a Node.js cannot be taken, if so: one in parts would need the others beside it. */
+/**
+ * Returns the reason why a single executable cannot be built from this Node.js binary, or undefined
+ * if it can. A dynamically linked Node.js would need its shared libraries at run time.
+ */
 export function notInOneFile(node = process.execPath) {
   if (process.platform !== 'linux') return 'it is made on Linux';
   const variables = JSON.parse(run(node, '--print', 'JSON.stringify(process.config.variables)'));
@@ -186,7 +225,10 @@ export function notInOneFile(node = process.execPath) {
     : `${node} needs libraries of its own: take Node.js as nodejs.org has it`;
 }
 
-/** For the processor of that Node.js, which has to run here: answers the file's name. */
+/**
+ * Builds the single executable for the CPU architecture of `node`, which must be able to run on
+ * this machine. Returns the file name.
+ */
 export async function buildOneFile(folder, version, node = process.execPath) {
   const work = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
   try {

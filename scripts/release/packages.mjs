@@ -1,6 +1,7 @@
 /**
- * The two packages of one build. `rollcall` has all of it. `rollcall-client` has the entries that applications load but for the
- * test cluster, with the files that they lead to, and none of the packages that only members and the command line need.
+ * Packs the two npm packages of a build. `rollcall` contains everything. `rollcall-client` contains
+ * the SDK entry points except the test cluster, plus the files that they import. It omits the
+ * dependencies that only the server and the CLI need.
  */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +12,10 @@ import { root } from '../staleness.mjs';
 import { addressOf, withLiveLinks } from './links.mjs';
 
 const CLIENT = join(root, 'scripts', 'release', 'client');
-/** What a developer of this repository needs, and nobody who installs the package. */
+/**
+ * Fields of package.json that only matter for developing this repository. They are removed from the
+ * published packages.
+ */
 const OURS = ['scripts', 'devDependencies', 'overrides', 'allowScripts'];
 const MEMBERS_ONLY = ['./testing'];
 const CLIENT_DOCS = [
@@ -22,7 +26,7 @@ const CLIENT_DOCS = [
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
-/** Packs both into the folder and answers the names of the archives. */
+/** Packs both npm packages into the output directory and returns the file names of the tarballs. */
 export function packPackages(folder) {
   const manifest = readJson(join(root, 'package.json'));
   return [packClient(manifest, folder), packWhole(manifest, folder)];
@@ -69,7 +73,10 @@ function packClient(manifest, folder) {
 const without = (object, keys) =>
   Object.fromEntries(Object.entries(object).filter(([key]) => !keys.includes(key)));
 
-/** `sources`: by the name in the package, where the file is now. */
+/**
+ * Packs one npm package and returns the tarball's name. `sources` maps each path in the package to
+ * the file to copy there.
+ */
 function pack(manifest, sources, folder) {
   const stage = mkdtempSync(join(tmpdir(), 'rollcall-pack-'));
   try {

@@ -1,6 +1,9 @@
 /**
- * Lets the bundled command be a member once, and writes what the engine has compiled until then: with that, all commands of the one
- * file start sooner. `node rehearsal.mjs PROGRAM LEVEL COMPILED serve …`, with the file that it writes as the third.
+ * Generates the V8 code cache that speeds up every command of the single executable. The script
+ * starts the bundled CLI as a member once, stops it, and saves the code that V8 has compiled by
+ * then.
+ *
+ * Usage: `node rehearsal.mjs PROGRAM LEVEL COMPILED serve …`, where COMPILED is the output file.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -12,9 +15,10 @@ const builtin = createRequire(import.meta.url);
 const { buffer } = new Uint8Array(readFileSync(level));
 const sea = { getRawAsset: () => buffer };
 
-// The engine takes compiled code only where its settings are those that it was compiled with: here, as a process starts.
+// Ignore V8 flag changes. V8 accepts a code cache only under the flags that it was created with,
+// and the cache is loaded at process start, with default flags.
 v8.setFlagsFromString = () => {};
-// The one line that a member prints says that it serves.
+// A member prints a single line to stdout when it is ready. Stop the member at that point.
 process.stdout.write = () => process.kill(process.pid, 'SIGTERM');
 process.argv = [process.execPath, process.execPath, ...args];
 const script = new Script(readFileSync(program, 'utf8'), { filename: program });

@@ -1,14 +1,15 @@
 /**
- * The file system of an image, built by the steps of its Dockerfile where no engine of Docker runs. Base images are made of
- * Debian's packages, and Node.js of conda-forge's; every other step is done as it is written. What an image says of its containers
- * (ENV, USER, ENTRYPOINT …) is answered. Needs root and `debootstrap`.
+ * Builds the root file system of a container image from its Dockerfile, without a Docker engine.
+ * Base images are recreated from Debian packages and conda-forge's Node.js; all other instructions
+ * run as written. The image configuration (ENV, USER, ENTRYPOINT and so on) is returned to the
+ * caller. Requires root and `debootstrap`.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const TRUSTED = '/etc/ssl/certs/ca-certificates.crt';
-/** Of Debian's packages, what its slim images lack. */
+/** Directories that Debian's slim images omit. */
 const LEFT_OUT = [
   'var/cache/apt',
   'var/lib/apt/lists',
@@ -17,7 +18,7 @@ const LEFT_OUT = [
   'usr/share/locale',
 ];
 
-/** As the base images of Docker say it to apt. */
+/** The apt configuration of Docker's base images, which disables all package caching. */
 const KEEPS_NOTHING = [
   'Dir::Cache::pkgcache "";',
   'Dir::Cache::srcpkgcache "";',
@@ -25,7 +26,7 @@ const KEEPS_NOTHING = [
   'DPkg::Post-Invoke { "rm -f /var/cache/apt/archives/*.deb || true"; };\n',
 ].join('\n');
 
-/** Answers what it prints. */
+/** Runs a command and returns its stdout. Throws if the command fails. */
 export function run(command, args, env = process.env) {
   const options = { encoding: 'utf8', env, maxBuffer: 64 * 1024 * 1024 };
   const { status, stdout, stderr, error } = spawnSync(command, args, options);
@@ -34,8 +35,12 @@ export function run(command, args, env = process.env) {
 }
 
 /**
- * The last stage: its `root`, and what is said of it. `context`: where COPY takes from. `folder`: for the roots of all stages.
- * `node`: a folder with the Node.js that the base image has, and its npm, in bin and lib.
+ * Builds all stages of a Dockerfile and returns the last one: its `root` directory and its image
+ * configuration.
+ *
+ * In `options`, `context` is the build context for COPY, `folder` receives the root directories of
+ * the stages, and `node` is a directory whose bin and lib contain Node.js and npm for the base
+ * image.
  */
 export function buildImage(options) {
   const stages = [];
@@ -47,7 +52,10 @@ export function buildImage(options) {
   return stages.at(-1);
 }
 
-/** [name, the rest of its line], continued lines joined, comments left out. */
+/**
+ * Parses a Dockerfile into [instruction, arguments] pairs. Joins continuation lines and drops
+ * comments.
+ */
 function instructionsOf(dockerfile) {
   const lines = dockerfile.replaceAll(/^\s*#.*\n/gm, '').replaceAll('\\\n', ' ');
   return [...lines.matchAll(/^([A-Z]+)\s+(.*)$/gm)].map(([, name, rest]) => [name, rest.trim()]);
@@ -65,7 +73,10 @@ function begin(from, { folder, node }) {
   return { root, name, ...said, checks: {}, ports: [], volumes: [] };
 }
 
-/** Once for all stages. */
+/**
+ * Returns the root directory of a minimal Debian system. It is created once and shared by all
+ * stages.
+ */
 function debian(suite, folder) {
   const root = join(folder, suite);
   if (existsSync(root)) return root;
@@ -75,7 +86,10 @@ function debian(suite, folder) {
   return root;
 }
 
-/** Docker's Node.js is one file. That of conda-forge needs libraries of its own, in whichever stage it is copied to. */
+/**
+ * Copies the shared libraries of conda-forge's Node.js into a stage. Docker's Node.js is a single
+ * file that a Dockerfile may copy to any stage, so every stage gets the libraries.
+ */
 function addLibraries(target, node) {
   const needed = run('ldd', [join(node, 'bin/node')]).matchAll(/=> (\S+)/g);
   for (const [, library] of needed)
@@ -103,7 +117,10 @@ function apply(name, rest, stages, { context }) {
   else throw new Error(`no way to do ${name}`);
 }
 
-/** `--start-period=1m` as images have it: StartPeriod, in nanoseconds. */
+/**
+ * Converts HEALTHCHECK flags to image config fields. For example, `--start-period=1m` becomes
+ * StartPeriod, in nanoseconds.
+ */
 function timesOf(rest) {
   const found = rest.matchAll(/--([a-z-]+)=(\d+)([sm])\b/g);
   const pascal = (name) => name.replace(/(?:^|-)([a-z])/g, (_, letter) => letter.toUpperCase());
@@ -116,7 +133,7 @@ function timesOf(rest) {
 const variablesOf = (text) =>
   Object.fromEntries([...text.matchAll(/(\w+)=(\S+)/g)].map(([, name, value]) => [name, value]));
 
-/** With the network of this machine, and the authorities that it trusts. */
+/** Executes a RUN instruction in a chroot, with the host's network and CA certificates. */
 function runStep(command, { root }) {
   for (const path of [TRUSTED, '/etc/resolv.conf']) {
     const lent = join(root, 'run', path);
@@ -139,7 +156,7 @@ function runStep(command, { root }) {
   rmSync(join(root, 'run/etc'), { recursive: true });
 }
 
-/** As Docker does: of a folder, what is in it. */
+/** Executes a COPY instruction. As in Docker, copying a directory copies its contents. */
 function copy(rest, { root }, stages, context) {
   const [, from, source, target] = /^(?:--from=(\w+) )?(\S+) (\S+)$/.exec(rest);
   const base = from === undefined ? context : stages.find(({ name }) => name === from).root;

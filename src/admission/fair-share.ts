@@ -1,7 +1,8 @@
 /**
- * How something of which there is only so much is shared by all who want some of it. Nobody has a fixed number, for a whole fleet
- * may share a token or an address. Until four fifths are taken everybody gets more; from then on whoever has much gets
- * no more, and whoever has little still does. The last places are for operators, who come to see what is wrong.
+ * Fair sharing of limited resources among clients. There is no fixed per-client quota, because a
+ * whole fleet may share one token or address. Until four fifths of a resource are in use, every
+ * client may take more. After that, heavy users are rejected while light users are still admitted.
+ * The last slots are reserved for operators, who need them to investigate an overload.
  */
 
 import { Fifo } from '../lib/collections/queue.js';
@@ -9,26 +10,36 @@ import { MEMBER_ITSELF } from '../model/access.js';
 import { LAST_PLACES_SHARE, SHARE_OF_FREE_MAX } from '../model/limits.js';
 import { boundNamespace } from '../model/namespace.js';
 
-/** Of something shared: how much there may be, how much there is, and how much of it is whose who asks. */
+/**
+ * The usage of a shared resource: its limit, the total in use, and the amount used by the
+ * requesting client.
+ */
 export interface Shared {
   readonly limit: number;
   readonly used: number;
   readonly own: number;
 }
 
-/** What he has may not be more than some times of what is free: so it follows from the numbers alone who has too much. */
+/**
+ * Returns whether a client may take more of a resource. Its usage must stay below a multiple of the
+ * free capacity, so the counts alone determine which clients are over their share.
+ */
 export function mayHaveMore({ limit, used, own }: Shared, isOperator: () => boolean): boolean {
   const free = limit - used;
   if (free > limit * LAST_PLACES_SHARE && own < free * SHARE_OF_FREE_MAX) return true;
   return free > 0 && isOperator();
 }
 
-/** Not given to him by anybody: every user and password is somebody at ZooKeeper's port, and addresses come last. */
+/**
+ * Identities that no authority issued: the ZooKeeper listener accepts any user and password, and IP
+ * addresses are only a fallback.
+ */
 const INVENTED = /^(?:ip|digest):/;
 
 /**
- * To whom it is counted: what he has shown last, else the address that he comes from. All tokens of a namespace are one, for its
- * admin makes as many as he likes.
+ * Returns the key that a client's usage is charged to: its last authenticated identity, or else its
+ * IP address. All tokens of a namespace share one key, because the namespace's admin can create any
+ * number of them.
  */
 export function holderOf(identities: readonly string[]): string {
   const namespace = boundNamespace(identities);
@@ -36,19 +47,25 @@ export function holderOf(identities: readonly string[]): string {
   return shownBy(identities) ?? identities.find((identity) => identity.startsWith('ip:')) ?? '';
 }
 
-/** What he has shown last of who he is: a token, a certificate. Undefined: nothing. */
+/**
+ * Returns the client's last authenticated identity (token or certificate), or undefined if it has
+ * none.
+ */
 export function shownBy(identities: readonly string[]): string | undefined {
   return broughtIn(identities).findLast((identity) => !INVENTED.test(identity));
 }
 
-/** Before somebody who has not said yet who he is, a door puts the member itself, by whose right he is let in. */
+/**
+ * Returns the client's own identities. A protocol adapter admits a client that has not
+ * authenticated yet by prepending the member's identity, which is removed here.
+ */
 export function broughtIn(identities: readonly string[]): readonly string[] {
   return identities.length > 1 && identities[0] === MEMBER_ITSELF
     ? identities.slice(1)
     : identities;
 }
 
-/** How many of something each holder has (`fair-share.ts`). */
+/** Counts the usage of a resource per quota key. */
 export class Tally {
   readonly #counts = new Map<string, number>();
 
@@ -64,12 +81,13 @@ export class Tally {
 }
 
 /**
- * How much of something all connections of a member have together, for a bound that each of them feels: it may have
- * some times of what is free. So the sum stays below the limit by itself, and whoever has nothing always gets some.
+ * A resource budget shared by all connections of a member. Each client may use a multiple of the
+ * free capacity, so the total stays below the limit without coordination, and a client that uses
+ * nothing always gets some.
  */
 export class SharedCount {
   readonly limit: number;
-  /** What each holder has on all his connections. */
+  /** The usage per quota key, summed over all of its connections. */
   readonly held = new Tally();
   used = 0;
 
@@ -77,7 +95,7 @@ export class SharedCount {
     this.limit = limit;
   }
 
-  /** That one of them may have now. */
+  /** The amount that one client may use right now. */
   get share(): number {
     return Math.max(0, this.limit - this.used) * SHARE_OF_FREE_MAX;
   }
@@ -89,17 +107,18 @@ interface Lane<T> {
 }
 
 /**
- * Where things wait in lanes, one for each holder, which take turns: whoever has thousands of them waits for himself, and others pass. What
- * is of one holder keeps its order. Bounds are its owner's business.
+ * Round-robin fair queue with one FIFO queue per quota key. A client with thousands of queued items
+ * delays only itself, and the items of one key keep their order. The queue is unbounded; its owner
+ * must enforce limits.
  */
 export class Lanes<T> {
-  /** None is empty. */
+  /** The queue of each quota key. Empty queues are removed. */
   readonly #lanes = new Map<string, Lane<T>>();
-  /** The same, the one whose turn it is first. */
+  /** The same queues in round-robin order, starting with the next one to serve. */
   readonly #turns = new Fifo<Lane<T>>();
   #length = 0;
 
-  /** Of all together. */
+  /** The total number of items in all queues. */
   get length(): number {
     return this.#length;
   }
@@ -119,12 +138,15 @@ export class Lanes<T> {
     this.#length++;
   }
 
-  /** The first one of whoever's turn it is, which is over with it. */
+  /** Removes one item from the next queue in round-robin order. */
   take(): T | undefined {
     return this.takeUntil(() => true)[0];
   }
 
-  /** The first ones of whoever's turn it is, up to one that is enough. Who may not go on now passes his turn on. */
+  /**
+   * Removes items from the next queue in round-robin order, up to and including the item for which
+   * `isBatchFull` returns true. Skips the queues whose key cannot proceed now.
+   */
   takeUntil(
     isEnough: (item: T) => boolean,
     mayGoOn: (holder: string) => boolean = () => true,
@@ -148,13 +170,13 @@ export class Lanes<T> {
     }
   }
 
-  /** Whether anybody who waits may go on. */
+  /** Returns whether any key with queued items can proceed. */
   some(mayGoOn: (holder: string) => boolean): boolean {
     for (const holder of this.#lanes.keys()) if (mayGoOn(holder)) return true;
     return false;
   }
 
-  /** Lane by lane. */
+  /** Iterates over all items, one key's queue after another. */
   *[Symbol.iterator](): IterableIterator<T> {
     for (const { items } of this.#lanes.values()) yield* items;
   }

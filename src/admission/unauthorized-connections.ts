@@ -1,13 +1,17 @@
 /**
- * Clients that have not shown yet that they may do anything, by the address that they come from. When there is no room left,
- * the oldest one of the address with most of them gives way: a flood from one address displaces only itself.
+ * Tracks connections that are not yet authorized, by source address, for eviction. At capacity, the
+ * oldest connection of the address with the most connections is evicted, so a flood from one
+ * address displaces only its own connections.
  */
 
-/** After so many have given way it looks anew for the address with most: that walks over all addresses. */
+/**
+ * Number of evictions after which the busiest address is recomputed. The scan visits all addresses,
+ * so it is not done on every eviction.
+ */
 const COUNTED_EVERY = 64;
 
 export class Strangers<Member> {
-  /** Each in the order of coming. */
+  /** The connections of each source address, in arrival order. */
   readonly #byPlace = new Map<string, Set<Member>>();
   #most = '';
   #uncounted = COUNTED_EVERY;
@@ -18,13 +22,13 @@ export class Strangers<Member> {
     else there.add(member);
   }
 
-  /** It has gone, or is somebody now. */
+  /** Stops tracking a connection that has closed or has become authorized. */
   delete(place: string, member: Member): void {
     const there = this.#byPlace.get(place);
     if (there?.delete(member) === true && there.size === 0) this.#byPlace.delete(place);
   }
 
-  /** Who gives way, and is one of them no more. Undefined: there is nobody. */
+  /** Removes and returns the connection to evict, or undefined if there is none. */
   takeOldest(): Member | undefined {
     if (++this.#uncounted > COUNTED_EVERY || !this.#byPlace.has(this.#most)) this.#count();
     const [oldest] = this.#byPlace.get(this.#most) ?? [];

@@ -1,4 +1,4 @@
-/** The operations on the rules of who may do what. */
+/** API operations on the access control (RBAC) rules: list, set, remove, preview and explain. */
 import type * as wire from '../gen/index.js';
 import { unreachable } from '../lib/assert.js';
 import {

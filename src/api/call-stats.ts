@@ -1,6 +1,6 @@
 /**
- * How calls to services went, by the word of all callers: each tells one member, so the member that is asked adds up what all of
- * them were told. Whether somebody may know it is judged by each for itself.
+ * Call statistics as reported by callers. Each caller reports to one member, so the queried member
+ * fans out to all others and sums the results. Each member authorizes the request itself.
  */
 import type * as wire from '../gen/index.js';
 import { CallTimes, NO_CALLS } from '../lib/latency-histogram.js';
@@ -19,7 +19,7 @@ import type { Service } from '../server/service.js';
 import { askOthers, type Questioner } from './member-fanout.js';
 
 const MINUTES_DEFAULT = CALLS_INSTANCE_MINUTES;
-/** For the others to answer, where the caller sets no limit: one that is well takes some milliseconds. */
+/** Maximum time to wait for the other members. A healthy member responds within milliseconds. */
 const OTHERS_MS_MAX = 1_500;
 
 export async function callsFor(
@@ -55,7 +55,10 @@ function figuresFrom({ name, time, callers, times }: wire.CallsRow): CallsFigure
   return { name, time, callers, times: times ?? NO_CALLS };
 }
 
-/** Each caller tells one member, so their numbers add up. */
+/**
+ * Merges the statistics of several members. Each caller reports to only one member, so the counts
+ * can be summed.
+ */
 export function sumOf(pages: readonly CallsPage[]): CallsPage {
   const busiest = (rows: readonly CallsFigures[]) =>
     summed(rows)
@@ -69,7 +72,10 @@ export function sumOf(pages: readonly CallsPage[]): CallsPage {
   };
 }
 
-/** Of members that have the same share in force as the first. */
+/**
+ * Merges the split reports of the members that have the same traffic split in force as the first
+ * page.
+ */
 function reportsOf(
   pages: readonly CallsPage[],
 ): Pick<CallsPage, 'split' | 'reports' | 'deniedReports'> {

@@ -1,4 +1,7 @@
-/** The operations on services and their instances: the roll read and changed, settings, overrides and departures. */
+/**
+ * API operations on the catalog: reading and registering instances, service settings, overrides,
+ * suspects and departures.
+ */
 
 import { instancesOf } from '../catalog/filter.js';
 import { validateBody } from '../codec/command.js';
@@ -53,7 +56,10 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
   },
 };
 
-/** 0: it does not drain. */
+/**
+ * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
+ * draining.
+ */
 export function drainWaitMs(
   { service, state }: { readonly service: string; readonly state: number },
   readers: Service['readers'],
@@ -61,12 +67,12 @@ export function drainWaitMs(
   return state === stateNumber('DRAINING') ? readers.waitMs(service) : 0;
 }
 
-/** `missing`: how many more should be UP. */
+/** Adds `missing` to the counts: how many more instances should be UP. */
 export function withMissing<C extends { readonly up: number }>(counts: C, expected: number) {
   return { ...counts, missing: Math.max(0, expected - counts.up) };
 }
 
-/** In a session only. */
+/** The registration operations that are available only within a session. */
 export const OF_REGISTRATION = { register, updateInstance };
 
 const NOT_STATIC =
@@ -76,7 +82,7 @@ export const CATALOG: OperationsOf<
   wire.Services['Catalog'],
   'Subscribe' | 'RegisterStream' | 'SetState' | 'RegisterTtl' | 'DeregisterTtl'
 > = {
-  /** Outside of sessions. */
+  /** The unary form, without a session, which accepts only static instances. */
   Register: {
     ...register,
     ask: (message, frame, caller) =>
@@ -207,7 +213,7 @@ export const CATALOG: OperationsOf<
   ),
 };
 
-/** The instances that have an entry in `weights`, with that weight. */
+/** Returns the instances that have an entry in `weights`, with that weight. */
 function withWeights(
   instances: readonly Instance[],
   weights: ReadonlyMap<string, number> | undefined,
@@ -219,7 +225,7 @@ function withWeights(
   });
 }
 
-/** Undefined: nothing is filtered. */
+/** Parses an instance filter. Returns undefined if it filters nothing. */
 export function filterFrom(
   message: wire.InstanceFilter | undefined,
 ): InstanceFilter | RollcallError | undefined {
@@ -235,7 +241,7 @@ export function filterFrom(
   return isEmpty ? undefined : { tags, zone, states };
 }
 
-/** "createRevision.ordinal", for the caller without meaning. */
+/** Encodes a page token as "createRevision.ordinal". Clients must treat it as opaque. */
 function placeToken({ createRevision, ordinal }: Creation): string {
   return `${createRevision}.${ordinal}`;
 }

@@ -1,4 +1,4 @@
-/** The operations on the cluster as a whole: what operators did, and namespaces. */
+/** API operations on the cluster as a whole: the audit log and namespaces. */
 import type * as wire from '../gen/index.js';
 import type { ShownAct } from '../model/audit-records.js';
 import { asRevision } from '../model/ids.js';
@@ -6,12 +6,18 @@ import { PAGE_BYTES_MAX } from '../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../model/namespace.js';
 import { change, done, type OperationsOf, read } from './operation.js';
 
-/** Of texts; the numbers beside them are a few bytes each. */
+/**
+ * Maximum size of the text fields in one page of the audit log. The numeric fields add only a few
+ * bytes per entry.
+ */
 const AUDIT_PAGE_BYTES = 2 * PAGE_BYTES_MAX;
-/** Of a UTF-16 code unit as UTF-8, at most. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 export const CHARACTER_BYTES = 3;
 
-/** Answered by one member alone, with what it knows. */
+/**
+ * Methods that a member handles itself, from its local knowledge, instead of through the replicated
+ * state.
+ */
 type OfMember =
   | ('Status' | 'Members' | 'Events' | 'Callers' | 'Calls' | 'SlowRequests' | 'LargestNodes')
   | ('Diagnose' | 'ForwardToMember' | 'ChangeMember' | 'Backup');
@@ -48,7 +54,10 @@ export const CLUSTER: OperationsOf<wire.Services['Cluster'], OfMember> = {
   }, done),
 };
 
-/** As many as receivers take in one message, at least one: subjects and words are long if one likes. */
+/**
+ * Returns the leading entries that fit in one response, at least one. Subjects and reasons can be
+ * long.
+ */
 function firstBytes(entries: readonly ShownAct[]): readonly ShownAct[] {
   let bytes = 0;
   const end = entries.findIndex(({ subject, actor, reason }, i) => {

@@ -1,17 +1,17 @@
 /**
- * A fault of this program in what it does for one caller ends what it does for him, is said in the log, and goes no
- * further: neither to the member, which would stop, nor to other callers. What the core itself does wrong is
- * not contained.
+ * Fault isolation: a bug that is triggered while serving one client is logged and fails only that
+ * client's call. It neither stops the member nor affects other clients. Faults in the member's core
+ * are not isolated.
  */
 
 import type { Logger, Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
 import type { Attachment, AttachOptions, Service, Sink } from '../server/service.js';
 
-/** Says it in the log; what callers are told. */
+/** Logs an unexpected error and returns the error to send to the client. */
 export type Fault = (error: unknown) => RollcallError;
 
-/** What whoever serves callers is given. */
+/** The dependencies of code that serves client calls. */
 export interface CallContext {
   readonly service: Service;
   readonly fault: Fault;
@@ -22,7 +22,7 @@ export interface CallSink extends Sink {
   fail(error: RollcallError): void;
 }
 
-/** `what`: has ended by it, for the log. */
+/** Returns a handler that logs faults with `logMessage`, which should say what failed. */
 export function faultsTo(logger: Logger, what = 'a call failed by an internal error'): Fault {
   return (error) => {
     const stack = error instanceof Error ? error.stack : String(error);
@@ -32,7 +32,7 @@ export function faultsTo(logger: Logger, what = 'a call failed by an internal er
   };
 }
 
-/** As the service's own, but that what throws in the sink ends the sink. */
+/** Like `service.attach`, but an exception thrown by the sink fails only that sink. */
 export function attachContained(
   { service, fault }: Pick<CallContext, 'service' | 'fault'>,
   options: AttachOptions,

@@ -1,4 +1,7 @@
-/** A few requests, one after the other, for one caller: each is a promise, and together they end in the time that he waits. */
+/**
+ * In-process client of the member's service: a promise-based API for a few sequential requests on
+ * behalf of one external client, all under one deadline.
+ */
 
 import type { Cancel } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
@@ -16,12 +19,12 @@ import {
   writeRequest,
 } from './operation.js';
 
-/** What a request says besides its number and its time. */
+/** A request without its ID and timeout, which the local client assigns. */
 export type Unnumbered<Each> = Each extends { readonly id: number }
   ? Omit<Each, 'id' | 'timeoutMs'>
   : never;
 
-/** Of an operation that registers nobody. */
+/** Placeholder caller information for operations that do not register an instance. */
 const NOWHERE: Caller = { address: '', registeredAt: 0 };
 
 interface Waiting {
@@ -29,7 +32,10 @@ interface Waiting {
   reject(error: RollcallError): void;
 }
 
-/** What is asked in a conversation that ends with it. `timeoutMs` 0: the caller waits as long as is usual. */
+/**
+ * Runs `action` with a local client and closes it afterwards. A `timeoutMs` of 0 selects the
+ * default timeout.
+ */
 export async function converse<Result>(
   context: CallContext,
   { party, timeoutMs }: Questioner,
@@ -52,10 +58,10 @@ export class Conversation implements CallSink {
   readonly #cancel: Cancel;
   #lastId = 0;
   #failure: RollcallError | undefined;
-  /** Why its session is over, or somebody else speaks for it. */
+  /** Set once the session has ended or another connection has attached to it. */
   #sessionEnd: RollcallError | undefined;
 
-  /** `timeoutMs` 0: the caller waits as long as is usual. */
+  /** A `timeoutMs` of 0 selects the default timeout. */
   constructor(context: CallContext, party: Party, timeoutMs: number) {
     this.#service = context.service;
     this.#timeoutMs = Math.min(timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX);
@@ -66,13 +72,15 @@ export class Conversation implements CallSink {
     });
   }
 
-  /** Rejects with a RollcallError: a refusal, a failure, or the end of its session. */
+  /**
+   * Sends a request. Rejects with a RollcallError if it is rejected, fails, or its session ends.
+   */
   ask(request: Unnumbered<Request>): Promise<Answered> {
     const id = ++this.#lastId;
     return this.#send({ ...request, id, timeoutMs: this.#timeoutMs } as Request, id);
   }
 
-  /** An operation of the API, with its answer as a plain message. Rejects with a RollcallError. */
+  /** Runs an API operation and returns its response message. Rejects with a RollcallError. */
   async run<Message, Response>(
     operation: Operation<Message, Response>,
     message: Message,
@@ -88,7 +96,10 @@ export class Conversation implements CallSink {
     return answer;
   }
 
-  /** Of the session that this speaks for; `seq`: that of its last change and one. */
+  /**
+   * Sends a write in the attached session. `seq` must be one more than that of the session's last
+   * write.
+   */
   async change(body: CommandBody, seq: number): Promise<Answered> {
     const id = ++this.#lastId;
     const request = writeRequest(body, { id, seq, timeoutMs: this.#timeoutMs });
@@ -96,9 +107,9 @@ export class Conversation implements CallSink {
     return this.#send(request, id);
   }
 
-  /** Resolves when a leader with a quorum has heard that the session is alive. */
+  /** Touches the session. Resolves once a leader with a quorum has recorded that it is alive. */
   async touch(): Promise<void> {
-    // Nobody would answer: without a session there is nothing to say.
+    // Fail immediately: a touch without a session would never be acknowledged.
     if (this.#sessionEnd !== undefined) throw this.#sessionEnd;
     const number = ++this.#lastId;
     await this.#send({ type: 'touch', number }, number, this.#touches);
@@ -113,7 +124,7 @@ export class Conversation implements CallSink {
     for (const delivery of batch) this.#take(delivery);
   }
 
-  /** Each answer is small, and waited for. */
+  /** Always 0, because each response is small and awaited. */
   unsentBytes(): number {
     return 0;
   }
@@ -142,7 +153,8 @@ export class Conversation implements CallSink {
       case 'touched':
         return this.#settle(this.#touches, delivery.number, delivery);
       case 'sessionEnded':
-        // A request gets an answer of its own; a touch would wait for ever.
+        // Reject only the touches, which would otherwise wait forever. Other requests get their own
+        // response.
         this.#sessionEnd = new RollcallError(
           'SESSION_EXPIRED',
           `the session has ended: ${delivery.cause}`,

@@ -1,4 +1,7 @@
-/** What each member answers for itself, asked of all others. Whether somebody may know it is judged by each of them. */
+/**
+ * Fan-out: sends a member-local request to all other members. Each of them authorizes the request
+ * itself.
+ */
 import type * as wire from '../gen/index.js';
 import { codec, services } from '../rpc/definitions.js';
 import { errorFrom } from '../rpc/failure.js';
@@ -13,7 +16,7 @@ export type ResponseOf<Asked extends Name> =
 
 export interface Others<Answer> {
   readonly answers: readonly Answer[];
-  /** Names of those that gave none. */
+  /** Names of the members that did not respond successfully. */
   readonly silent: readonly string[];
 }
 
@@ -21,11 +24,14 @@ export type Party = Pick<AttachOptions, 'identities' | 'namespace'>;
 
 export interface Questioner {
   readonly party: Party;
-  /** 0: he waits as long as is usual. */
+  /** The client's timeout, or 0 for the default. */
   readonly timeoutMs: number;
 }
 
-/** One that is not heard of is not waited for, nor is any for longer than `timeoutMs`. */
+/**
+ * Sends the request to all other members and collects their responses. It does not wait for members
+ * that are known to be unreachable, or for any member longer than `timeoutMs`.
+ */
 export async function askOthers<Asked extends Name>(
   service: Service,
   { name, request }: { readonly name: Asked; readonly request: Outgoing<RequestOf<Asked>> },
@@ -56,7 +62,10 @@ export async function askOthers<Asked extends Name>(
   return { answers: answers.flat(), silent: silent.sort() };
 }
 
-/** Whoever is asked for what all may see has no address. */
+/**
+ * Converts a principal to its forwarded form. A request for data that all clients share has no
+ * client address.
+ */
 function asPassed({ identities, namespace = '' }: Party) {
   const isAddress = (identity: string): boolean => identity.startsWith('ip:');
   const address = identities.find(isAddress)?.slice('ip:'.length) ?? '';

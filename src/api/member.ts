@@ -1,6 +1,7 @@
 /**
- * What a member answers for itself, whatever it has of the state: how it fares, who calls, what its machine is like, and what has
- * happened of late. Changes of the members are the leader's to decide, and asked of it from here.
+ * API operations that a member handles locally, however current its replicated state is: status,
+ * connected clients, machine diagnostics and recent events. Membership changes are forwarded from
+ * here to the leader.
  */
 
 import type * as wire from '../gen/index.js';
@@ -44,13 +45,19 @@ export interface Question<Message = never, Response = unknown> {
   ) => Told<Response> | Promise<Told<Response>>;
 }
 
-/** Any role at all, or to do this to the whole cluster. */
+/**
+ * The permission that an operation requires: any role at all, or the given verb on the whole
+ * cluster.
+ */
 export type Need = 'anyRole' | Verb;
 
 const OF_CLUSTER =
   'this is about the whole cluster: ask it in the default namespace (`--namespace default`)';
 
-/** Why somebody may not ask; undefined: he may. */
+/**
+ * Returns a DENIED error if the principal lacks the required permission, or undefined if it is
+ * allowed.
+ */
 export function needProblem(
   needs: Need,
   party: Party,
@@ -58,13 +65,15 @@ export function needProblem(
 ): RollcallError | undefined {
   const root = rootFor(party);
   if (needs === 'anyRole') return denied(access.strangerProblem(party.identities, root));
-  // Answers tell of all namespaces.
+  // Only the default namespace may use these operations, because their responses cover all
+  // namespaces.
   return denied(root === ROOT ? access.problem(party.identities, needs, ROOT) : OF_CLUSTER);
 }
 
 /**
- * The same, told once. He may have been given a role, or his namespace made, at another member a moment ago: nobody is refused before
- * this member knows of it.
+ * Like `checkPermission`, but calls `onDecision` exactly once. Before denying, it waits until this
+ * member's RBAC state is current, because a role or namespace may just have been created through
+ * another member.
  */
 export function whenJudged(
   needs: Need,
@@ -163,7 +172,7 @@ function statusFor(
   const { requests = 0, longestMs = 0, cpuMs = 0 } = work ?? {};
   const tokens = service.access.expiringTokens(party.identities, rootFor(party), ports.wallMs());
   return {
-    // Much has the same name there.
+    // Many fields have the same name in the response message.
     ...status,
     ...self,
     clusterId: status.history.lineage,
@@ -211,7 +220,9 @@ function examinationMessage(found: MemberDiagnostics): Outgoing<wire.DiagnoseRes
   };
 }
 
-/** Numbers and tags of an event, and of each share. */
+/**
+ * Estimated encoded size of the numeric fields and tags of an event, and of each common attribute.
+ */
 const EVENT_BYTES = 64;
 
 function recentEvents(
@@ -227,7 +238,7 @@ function recentEvents(
   return { member: service.status().self.name, since, events: shown };
 }
 
-/** As many as receivers take in one message. */
+/** Returns the newest events that fit within the size limit of one response. */
 function newest(events: readonly ClusterEvent[]): readonly ClusterEvent[] {
   let bytes = 0;
   const last = events.findLastIndex((event) => {

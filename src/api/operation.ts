@@ -1,7 +1,8 @@
 /**
- * What an operation of the API is: what its request asks of the service, and its answer as a plain message. Each stands in one
- * place for all doors, which only carry it. What a client wrote is checked here, before it is encoded for the log; whatever
- * does not pass becomes an error for that request alone.
+ * An API operation: how its request message becomes a request to the member's service, and how the
+ * result becomes a plain response message. Each is defined once and shared by all protocol
+ * adapters. Client input is validated here, before it is encoded for the log; invalid input fails
+ * only that request.
  */
 
 import type { ReservedTag } from '../catalog/reserved-tags.js';
@@ -22,7 +23,7 @@ export interface Operation<Message = never, Response = unknown> {
   readonly answer: AnswerTo<Response>;
 }
 
-/** The operations that answer the methods of a service, all but `Others`. */
+/** The operations that implement the methods of a gRPC service, except those listed in `Others`. */
 export type OperationsOf<Methods, Others extends keyof Methods = never> = {
   readonly [Name in Exclude<keyof Methods, Others>]: Methods[Name] extends Method<
     infer Message,
@@ -38,32 +39,42 @@ export type Ask<Message> = (
   caller: Caller,
 ) => Asked | RollcallError;
 
-/** `kept`: what `ask` has put aside for the answer. */
+/**
+ * Builds the response message. `responseContext` is the value that `toRequest` attached to the
+ * request.
+ */
 export type AnswerTo<Response> = (
   delivery: Answered,
   kept: never,
   service: Service,
 ) => Outgoing<Response> | RollcallError;
 
-/** The service does not look at what is kept. */
+/**
+ * A request to the member's service. `responseContext` is opaque to the service and is passed back
+ * when the response is built.
+ */
 export type Asked = Request & { readonly id: number; readonly kept?: unknown };
 
 export interface Frame {
   readonly id: number;
-  /** 0: anonymous. */
+  /** The request's sequence number within its session, or 0 for a request without a session. */
   readonly seq: number;
   readonly timeoutMs: number;
 }
 
 export interface Caller {
-  /** Where others reach the machine that the call came from. */
+  /** The address at which other machines can reach the client's machine. */
   readonly address: string;
-  /** Milliseconds since 1970, for a registration that does not say it. */
+  /**
+   * Default registration time, in milliseconds since the Unix epoch, for requests that specify
+   * none.
+   */
   readonly registeredAt: number;
-  /** Set by an adapter: the reserved tag that it may write. */
+  /** The reserved tag that the calling protocol adapter is allowed to write. */
   readonly ownTag?: ReservedTag | undefined;
 }
 
+/** Defines an operation that writes a command to the log. */
 export function change<Message, Response>(
   bodyOf: (message: Message) => CommandBody | RollcallError,
   answer: (delivery: Answered) => Outgoing<Response>,
@@ -71,7 +82,7 @@ export function change<Message, Response>(
   return { ask: (message, frame) => writeRequest(bodyOf(message), frame), answer };
 }
 
-/** Of a change that has nothing else to say. */
+/** Builds the response of a write that returns only its revision. */
 export function done({ revision }: Answered) {
   return { revision };
 }
@@ -87,8 +98,9 @@ export function writeRequest(
 }
 
 /**
- * A question, which is kept for its answer. `type`: of what is found, which the answer tells besides the revision that it is of.
- * `placeOf`: the revision behind which the wanted page begins. Whoever has been there has seen it.
+ * Defines a read operation. `type` is the expected type of the query result; the response also gets
+ * the revision that was read. `getPageCursor` returns the revision after which the requested page
+ * starts. The client has already seen that revision, so it also serves as the minimum revision.
  */
 export function read<Type extends Answer['type'], Message extends object, Response>(
   type: Type,
@@ -117,7 +129,10 @@ export function read<Type extends Answer['type'], Message extends object, Respon
   };
 }
 
-/** How fresh an answer must be. Where a message does not say it, the answer is asked for to act on it. */
+/**
+ * The consistency fields of a read request. If they are omitted, the read is linearizable, because
+ * the client may act on the result.
+ */
 interface Freshness {
   readonly consistency?: number;
   readonly minRevision?: number;
@@ -144,7 +159,10 @@ function readRequest(
   };
 }
 
-/** Why a list cannot go on behind that place: in this cluster there was no such revision yet. */
+/**
+ * Returns an error if the page cursor is beyond the current revision, which means that it came from
+ * another cluster or epoch.
+ */
 function placeProblem(place: number, { revision }: Answered): RollcallError | undefined {
   if (place <= revision) return undefined;
   const text =
@@ -154,7 +172,7 @@ function placeProblem(place: number, { revision }: Answered): RollcallError | un
 
 export type Failure = Delivery & { readonly type: 'failure' };
 
-/** Neither a failure nor a refusal. */
+/** A delivery that carries a successful result: neither a failure nor a rejection. */
 export type Answered = Delivery & { readonly type: 'outcome' | 'answer' };
 
 export function outcomeOf<Type extends Outcome['type']>(
@@ -175,7 +193,7 @@ export function answerOf<Type extends Answer['type']>(
   return delivery.answer as Answer & { readonly type: Type };
 }
 
-/** The error and, for transactions, which part of it refused. */
+/** The error of a rejected request and, for a transaction, the position of the part that failed. */
 export interface Refusal {
   readonly error: RollcallError;
   readonly position: number;
@@ -185,7 +203,10 @@ export function refusedBecause(refusal: Refused): RollcallError {
   return new RollcallError(refusal.code, refusalText(refusal));
 }
 
-/** Why a request did not get what it asked for; undefined when it did, or when this answers no request. */
+/**
+ * Returns the rejection in a delivery, or undefined if the request succeeded or the delivery is not
+ * a response.
+ */
 export function refusalIn(delivery: Delivery): Refusal | undefined {
   switch (delivery.type) {
     case 'failure':
@@ -213,7 +234,10 @@ function denied(detail: string): RollcallError {
   return refusedBecause({ type: 'refused', code: 'DENIED', position: 0, detail });
 }
 
-/** Its name; its id when nobody by that id is a member any more. */
+/**
+ * Returns a function that maps a member ID to its name, or to the ID itself if that member has been
+ * removed.
+ */
 export function memberNames(service: Pick<Service, 'members'>): (id: string) => string {
   const names = new Map(service.members().map(({ status }) => [status.id as string, status.name]));
   return (id) => names.get(id) ?? id;

@@ -1,6 +1,7 @@
 /**
- * Registrations as clients write them: defaults filled in, sizes, names and places checked. The address
- * defaults to where the caller is, the id to address and port.
+ * Converts clients' registration requests to commands: applies defaults and validates sizes, names
+ * and addresses. The address defaults to the client's source address, and the ID to address and
+ * port.
  */
 
 import { reservedTagProblem } from '../catalog/reserved-tags.js';
@@ -17,8 +18,9 @@ import type { Service } from '../server/service.js';
 import type { Caller } from './operation.js';
 
 /**
- * Where others reach whoever calls and does not say it. A caller on this machine is where this member is, as soon
- * as the cluster has members elsewhere: its own address would lead them to themselves.
+ * Returns the address to register for a client that specifies none. In a cluster that spans
+ * machines, a loopback source is replaced by this member's address, because remote callers would
+ * otherwise connect to themselves.
  */
 export function placeOf(address: string, service: Pick<Service, 'members' | 'status'>): string {
   if (!isLoopback(address)) return address;
@@ -27,7 +29,7 @@ export function placeOf(address: string, service: Pick<Service, 'members' | 'sta
   return isSpread ? hostOf(service.status().self.clientAddress) : address;
 }
 
-/** What a server says of itself: every request that registers one has all of it. */
+/** The self-reported fields of an instance, which every kind of registration request contains. */
 export type Registration = Pick<
   wire.RegisterRequest,
   'service' | 'id' | 'port' | keyof StatedFields

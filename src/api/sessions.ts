@@ -1,4 +1,7 @@
-/** The operations on sessions: of a session's own client, on its stream, and of operators. */
+/**
+ * Session operations: listing, inspecting and revoking for operators, and opening and attaching for
+ * a client on its own stream.
+ */
 import { createHash } from 'node:crypto';
 import { validateBody } from '../codec/command.js';
 import type * as wire from '../gen/index.js';
@@ -78,10 +81,13 @@ const attach: Operation<wire.AttachRequest, wire.OpenSessionResponse> = {
   answer: attachedMessage,
 };
 
-/** Of the session whose stream it is. */
+/** The operations that a client uses on its stream to open or reattach its own session. */
 export const OF_SESSION = { open, attach };
 
-/** Secrets end here: everything behind sees their hash. */
+/**
+ * Validates and hashes a session secret. The plaintext goes no further; the rest of the member sees
+ * only the hash.
+ */
 export function hashSecret(secret: Uint8Array): Uint8Array | RollcallError {
   const { length } = secret;
   if (length < SESSION_SECRET_BYTES_MIN || length > SESSION_SECRET_BYTES_MAX) {

@@ -1,4 +1,7 @@
-/** One timer for everything in a door that has to be done again and again: thousands of holds touch. */
+/**
+ * Shared ticker: one timer drives all periodic tasks of a protocol adapter, such as the session
+ * touches of thousands of stream registrations.
+ */
 
 import type { Cancel, Time } from '../lib/environment.js';
 
@@ -19,7 +22,10 @@ export class Pulse {
     this.#ports = ports;
   }
 
-  /** Acts every so often, up to a tick late, until the function that this gives is called. */
+  /**
+   * Calls `callback` every `intervalMs`, up to one tick late. Returns a function that cancels the
+   * task.
+   */
   add(everyMs: number, act: () => void): () => void {
     const beat = { everyMs, act, dueMs: this.#ports.nowMs() + everyMs };
     this.#beats.add(beat);

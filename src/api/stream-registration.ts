@@ -1,7 +1,8 @@
 /**
- * Registered for as long as a client keeps something open, in whatever protocol. The member opens a session for it, touches it,
- * and keeps the registration true: when the session is lost, it opens one again and registers again. A hold ends when its client
- * goes, when another registration has taken the id, or when somebody deregistered the instance.
+ * Stream-bound registrations: an instance stays registered for as long as its client keeps a stream
+ * open, in any protocol. The member opens and touches a session on the client's behalf, and
+ * re-registers in a new session if that one is lost. The registration ends when the client
+ * disconnects, another registration takes over the ID, or the instance is deregistered.
  */
 
 import { createHash } from 'node:crypto';
@@ -41,24 +42,27 @@ interface HoldContext extends CallContext {
 
 export interface HoldTeller {
   tell(message: Outgoing<wire.RegisterStreamResponse>): void;
-  /** The last word. */
+  /** Ends the stream with an error. Nothing is sent afterwards. */
   fail(error: RollcallError): void;
   unsentBytes(): number;
 }
 
 /**
- * `left`: the client wants no more of it, so its session ends at once, and by its grace if that cannot be told. Otherwise that
- * has its grace or its timeout.
+ * Why a stream registration is closed. With `left` the client has deregistered, so the session is
+ * closed immediately, or expires after its grace period if that fails. Otherwise the session
+ * expires after its grace period or timeout.
  */
 type HoldEnd = 'left' | 'peerClosed' | 'local';
 
 interface Terms {
-  /** What the client says of its server now, whichever attempt tells it. */
+  /** The client's latest instance spec, shared by all registration attempts. */
   readonly said: { spec: InstanceSpec };
-  /** To be asked for one after the other; one alone when the client has named it. */
+  /** Candidate IDs to try in order. There is only one if the client specified the ID. */
   readonly ids: readonly string[];
   readonly takeover: boolean;
-  /** One for all attempts: those that waited for a leader find one session. */
+  /**
+   * Shared by all attempts, so that attempts that waited for a leader end up in the same session.
+   */
   readonly secretHash: Uint8Array;
   readonly timeoutMs: number;
   readonly graceMs: number;
@@ -66,17 +70,20 @@ interface Terms {
   readonly label: string;
 }
 
-/** Of one life of a member. */
+/** The stream registrations of one member process. */
 export class Holds {
   readonly #context: HoldContext;
-  /** By whose they are. */
+  /** Active registrations, keyed by service, instance ID and principal. */
   readonly #held = new Map<string, Hold>();
 
   constructor(context: HoldContext) {
     this.#context = context;
   }
 
-  /** `address`: that the client calls from. Says why not, before anything is opened, of what can never be registered. */
+  /**
+   * Starts a registration. `address` is the client's source address. An invalid request returns an
+   * error before any session is opened.
+   */
   begin(
     message: wire.RegisterStreamRequest,
     { party, address }: { readonly party: Party; readonly address: string },
@@ -99,7 +106,9 @@ export class Holds {
     return termsProblem(terms) ?? new Hold(this.#context, terms, { teller, held: this.#held });
   }
 
-  /** What the client of a hold says of its instance while that lives. */
+  /**
+   * Changes the state of an instance that the same principal has registered through this member.
+   */
   setState({ service, id, state: number }: wire.SetStateRequest, party: Party, changed: Changed) {
     const state = stateFrom(number);
     if (state === undefined) return changed(invalid(`unknown state ${number}`));
@@ -110,7 +119,9 @@ export class Holds {
   }
 }
 
-/** Whoever is somebody else finds nothing, whether it is there or not. */
+/**
+ * The key includes the principal, so another principal cannot tell whether the registration exists.
+ */
 function keyOf(
   { identities, namespace }: Party,
   { service, id }: { readonly service: string; readonly id: string },
@@ -135,7 +146,7 @@ export class Hold {
   readonly #held: Map<string, Hold>;
   #key = '';
   #attempt: Attempt;
-  /** Attempts in a row that came to nothing. */
+  /** Number of consecutive failed attempts, used for the retry backoff. */
   #failures = 0;
   #again: Cancel | undefined;
 
@@ -155,7 +166,10 @@ export class Hold {
     this.#attempt.drained();
   }
 
-  /** Kept for as long as it is held, whatever becomes of its session. */
+  /**
+   * Updates the instance. The new fields are retained for the whole registration, even if the
+   * session is lost.
+   */
   change(said: Partial<InstanceSpec>, changed: Changed): void {
     const { said: now } = this.#terms;
     now.spec = { ...now.spec, ...said };
@@ -190,7 +204,9 @@ export class Hold {
     this.#teller.tell({ instance: instanceMessage(instance), state, revision, status });
   }
 
-  /** For its client, by the id that it got. */
+  /**
+   * Indexes this registration under the ID that it was assigned, so that its client can update it.
+   */
   #know(instance: Instance): void {
     const key = keyOf(this.#terms.party, instance);
     if (key === this.#key) return;
@@ -199,7 +215,7 @@ export class Hold {
     this.#held.set(key, this);
   }
 
-  /** Another may be known by the same. */
+  /** Removes this registration from the index, unless a newer one has taken over the key. */
   #forget(): void {
     if (this.#held.get(this.#key) === this) this.#held.delete(this.#key);
   }
@@ -220,11 +236,14 @@ const OPEN_ID = 1;
 const REGISTER_ID = 2;
 const WATCH_ID = 3;
 const CLOSE_ID = 4;
-/** Of the first change; each has one of its own. */
+/** Request ID of the first update. Each further update gets the next ID. */
 const CHANGE_ID = 5;
-/** Touches within the shorter of timeout and grace. */
+/** Number of touches per session timeout or grace period, whichever is shorter. */
 const TOUCHES = 3;
-/** What waits for a leader is not asked for a second time: it would wait beside the first. */
+/**
+ * Use the longest request timeout: retrying a request that waits for a leader would only queue a
+ * duplicate.
+ */
 const PATIENCE_MS = REQUEST_TIMEOUT_MS_MAX;
 
 interface AttemptEvents {
@@ -236,9 +255,10 @@ interface AttemptEvents {
 }
 
 /**
- * One session of a hold: it is opened, registers the instance, follows it on the roll, and is touched until
- * it is lost or the hold ends. A hold that is refused, or whose instance somebody else has taken or removed,
- * closes its session: callers that try again and again would leave one each time.
+ * One session of a stream registration: opens the session, registers the instance, watches its
+ * node, and touches the session until it is lost or the registration ends. If the registration is
+ * rejected, replaced or deregistered, the session is closed, because clients that keep retrying
+ * would otherwise leak one session each time.
  */
 class Attempt implements CallSink {
   readonly #terms: Terms;
@@ -247,12 +267,12 @@ class Attempt implements CallSink {
   readonly #context: HoldContext;
   #stopTouching: () => void = () => {};
   #touches = 0;
-  /** Of its session's next change; 0: it has none. */
+  /** Sequence number of the session's next write, or 0 if no session is open yet. */
   #nextSeq = 0;
   #incarnation: Revision | undefined;
-  /** As the roll was told last. */
+  /** The spec that was last submitted to the catalog. */
   #told: InstanceSpec | undefined;
-  /** That it may still ask for. */
+  /** Number of candidate IDs that are left to try. */
   #otherIds: number;
   readonly #changes = new Map<number, Changed>();
   #nextId = CHANGE_ID;
@@ -283,7 +303,7 @@ class Attempt implements CallSink {
     this.#changes.clear();
   }
 
-  /** Tells the roll what is said now. */
+  /** Submits the current desired spec to the catalog. */
   tell(changed: Changed): void {
     if (this.#isOver || this.#incarnation === undefined) return changed(keptError());
     const { spec } = this.#terms.said;
@@ -355,7 +375,7 @@ class Attempt implements CallSink {
     this.#write(REGISTER_ID, registerBody(said.spec, { isStatic: false, takeover }));
   }
 
-  /** A server elsewhere has the one that was asked for, which its caller has not named. */
+  /** Registers with the next candidate ID, because another server holds the generated one. */
   #takeNextId(): void {
     const { said, ids } = this.#terms;
     this.#otherIds--;
@@ -363,7 +383,10 @@ class Attempt implements CallSink {
     this.#register();
   }
 
-  /** One that was turned away leaves a gap in the session's changes, which only a new attachment finds. */
+  /**
+   * Completes an update. A retryable rejection leaves a gap in the session's sequence numbers,
+   * which only a new attachment can resolve, so the attempt is restarted.
+   */
   #changed(delivery: Answered, changed: Changed): void {
     this.#changes.delete(delivery.id);
     const error = refusalIn(delivery)?.error;
@@ -371,7 +394,9 @@ class Attempt implements CallSink {
     if (error?.retryable === true) this.#lost();
   }
 
-  /** Its number is that of its sending: what is never sent must leave no gap. */
+  /**
+   * Assigns the sequence number only when the write is sent, so that an unsent write leaves no gap.
+   */
   #write(id: number, body: CommandBody): void {
     this.#submitLater(() => {
       const frame = { id, seq: this.#nextSeq++, timeoutMs: PATIENCE_MS };
@@ -379,7 +404,7 @@ class Attempt implements CallSink {
     });
   }
 
-  /** A sink must not call back. */
+  /** Defers the request, because a delivery sink must not re-enter the service. */
   #submitLater(request: () => Request): void {
     this.#context.ports.defer(() => {
       if (!this.#isOver) this.#attachment.submit([request()]);
@@ -404,7 +429,10 @@ class Attempt implements CallSink {
     this.#finish(() => this.#events.replaced(instance, revision));
   }
 
-  /** A node that went with its session is registered again; one that somebody removed is not. */
+  /**
+   * If the node was deleted with its session, the instance is registered again. If it was removed
+   * deliberately, it is not.
+   */
   #gone({ cause }: TreeEvent): void {
     const decision = DECISIONS[cause];
     if (decision === undefined) this.#lost();
@@ -421,7 +449,10 @@ class Attempt implements CallSink {
     this.#finish(() => this.#events.failed(error));
   }
 
-  /** Ends for good and closes its session. Later, because a sink must not call back. */
+  /**
+   * Ends the attempt permanently and closes its session. The work is deferred, because a delivery
+   * sink must not re-enter the service.
+   */
   #finish(tell: () => void): void {
     this.#isOver = true;
     this.#context.ports.defer(() => {

@@ -1,8 +1,8 @@
 /**
- * What is to be told to one subscriber of a service, next and after that. Takes every delivery whatever the
- * reader does: while it is quiet, changes pass straight through; while the reader is slow they wait as one
- * change per instance, and what is long is encoded piece by piece. Invariant: nothing is said that claims
- * more than what has been said before it.
+ * Send buffer with backpressure for one subscriber of a service. It accepts every delivery, however
+ * slow the subscriber is. While the buffer is idle, changes pass straight through; otherwise they
+ * are coalesced to one change per instance, and large messages are encoded in chunks. Invariant: no
+ * message, such as a bookmark, claims more than the messages sent before it have delivered.
  */
 import { type Caught, RollBacklog } from '../catalog/event-translator.js';
 import { RollSnapshot, type ServiceSnapshot } from '../catalog/snapshot.js';
@@ -13,23 +13,29 @@ import type { Delivery } from '../server/service.js';
 
 const NOTHING: readonly never[] = [];
 
-/** How a door says it to that subscriber. What is long comes piece by piece. */
+/**
+ * Encodes subscription messages for one subscriber in its protocol's format. Large results are
+ * produced lazily, in chunks.
+ */
 export interface RollTeller<Message> {
   snapshot(snapshot: ServiceSnapshot): Iterator<Message>;
-  /** All of one revision, at once. */
+  /** Encodes all changes of one revision together. */
   changes(batch: EventBatch): readonly Message[];
   caughtUp(caught: Caught): Iterable<Message>;
-  /** `service`: the node that holds them, undefined when there is none. Nothing when they are known. */
+  /**
+   * Encodes the settings in the service's node, which is undefined if it does not exist. Returns no
+   * messages if the subscriber already has them.
+   */
   settings(service: TreeNode | undefined): readonly Message[];
   bookmark(revision: Revision): Message;
   stale(ageMs: number): Message;
   live(revision: Revision): Message;
 }
 
-/** Messages under way. */
+/** A sequence of messages that is being sent. */
 interface Flow<Message> {
   readonly messages: Iterator<Message>;
-  /** Instances that it holds on to. */
+  /** Number of instances that the sequence keeps in memory. */
   readonly size: number;
 }
 
@@ -39,39 +45,39 @@ export class RollFeed<Message> {
   readonly #backlog: RollBacklog;
   #flow: Flow<Message> | undefined;
   #assembling: RollSnapshot | undefined;
-  /** Complete, to be told next; what was before it needs no telling. */
+  /** A complete snapshot to send next. It supersedes all earlier pending changes. */
   #snapshot: ServiceSnapshot | undefined;
-  /** The last event of the service itself that waits. */
+  /** The latest pending event of the service node itself. */
   #service: TreeEvent | undefined;
-  /** Confirmed again up to here, not said yet. */
+  /** The revision of a `live` message that has not been sent yet. */
   #live: Revision | undefined;
   #needsSnapshot = false;
 
-  /** `path`: of the service. */
+  /** `path` is the path of the service node. */
   constructor(path: string, teller: RollTeller<Message>) {
     this.#path = path;
     this.#teller = teller;
     this.#backlog = new RollBacklog(path);
   }
 
-  /** Instances held for this reader alone. */
+  /** Number of instances buffered for this subscriber. */
   get size(): number {
     const snapshot = (this.#assembling?.size ?? 0) + (this.#snapshot?.instances.length ?? 0);
     return this.#backlog.size + snapshot + (this.#flow?.size ?? 0);
   }
 
-  /** A snapshot is under way, or whatever else is told piece by piece. */
+  /** Whether a snapshot, or any other chunked sequence, is being assembled or sent. */
   get isShowing(): boolean {
     const hasSnapshot = this.#assembling !== undefined || this.#snapshot !== undefined;
     return hasSnapshot || this.#flow !== undefined;
   }
 
-  /** Changes were given up; only a snapshot makes up for them. */
+  /** Whether changes were dropped, so that the subscriber needs a resync snapshot. */
   get needsSnapshot(): boolean {
     return this.#needsSnapshot;
   }
 
-  /** Drops the changes that wait; false when there are none to drop. */
+  /** Drops the pending changes, forcing a resync. Returns false if there are none. */
   giveUp(): boolean {
     if (this.#backlog.size === 0) return false;
     this.#forgetChanges();
@@ -80,8 +86,8 @@ export class RollFeed<Message> {
   }
 
   /**
-   * Ends the input: `next` returns only what is waiting. Returns the revision of a `live` message
-   * that has not been sent, which is now the caller's to send.
+   * Ends the input, after which `next` returns only what is already buffered. Returns the revision
+   * of an unsent `live` message, which the caller must now send itself.
    */
   stop(): Revision | undefined {
     const live = this.#live;
@@ -90,7 +96,10 @@ export class RollFeed<Message> {
     return live;
   }
 
-  /** What may be said at once, when the reader takes it. The rest waits for `next`. */
+  /**
+   * Accepts a delivery and returns the messages that can be sent immediately. The rest is buffered
+   * for `next`.
+   */
   take(delivery: Delivery, hasRoom: boolean): readonly Message[] {
     const passes = hasRoom && this.#isQuiet();
     switch (delivery.type) {
@@ -191,7 +200,7 @@ export class RollFeed<Message> {
   }
 }
 
-/** What is left of it: nothing when it was deleted. */
+/** Returns the node state after an event, or undefined if the node was deleted. */
 function asNode(event: TreeEvent): TreeEvent | undefined {
   return event.type === 'deleted' ? undefined : event;
 }

@@ -1,4 +1,4 @@
-/** The operations on nodes: their data, children, access lists and quotas. */
+/** API operations on tree nodes: data, children, ACLs, value history, quotas and watches. */
 import type * as wire from '../gen/index.js';
 import { unreachable } from '../lib/assert.js';
 import type { NodeVersion } from '../model/audit-records.js';
@@ -110,7 +110,10 @@ function setBody(message: wire.SetRequest): SetData {
   return { kind: 'set', path, data: dataFrom(message), version: version ?? ANY_VERSION };
 }
 
-/** Only a transaction says who deletes one node. */
+/**
+ * Builds a delete command. A single-node delete with an actor or reason is wrapped in a
+ * transaction, because only a transaction can record them.
+ */
 function signedDelete(message: wire.DeleteRequest): CommandBody | RollcallError {
   const body = deleteBody(message);
   const by = { actor: message.actor, reason: message.reason };
@@ -184,12 +187,12 @@ function createdMessage(
   return { path, stat: statMessage(stat), revision };
 }
 
-/** Of every change that leaves a node with a new version. */
+/** Builds the response of any write that gives a node a new version. */
 export function statAnswer(delivery: Answered): Outgoing<wire.SetResponse> {
   return { stat: statMessage(outcomeOf(delivery, 'set').stat), revision: delivery.revision };
 }
 
-/** Of a recursive delete; a plain one does not count. */
+/** Returns the number of nodes that a recursive delete removed, or 0 for a plain delete. */
 export function nodesGone(delivery: Answered): number {
   if (delivery.type !== 'outcome' || delivery.outcome.type !== 'removed') return 0;
   return delivery.outcome.nodes;
@@ -204,7 +207,8 @@ function resultMessage(result: TransactResult, revision: Revision): Outgoing<wir
     case 'deleted':
       return { delete: { revision } };
     case 'checked':
-      // This API has guards for that, and no check among the operations.
+      // This API uses guards instead of check operations, so there is no result message for a
+      // check.
       return {};
     default:
       return unreachable(result);
@@ -228,7 +232,7 @@ function pathError(path: string): RollcallError | undefined {
 
 const SCOPES: readonly WatchScope[] = ['node', 'children', 'subtree'];
 
-/** The id of the request names the watch. */
+/** Converts a watch request message. The request ID also becomes the watch ID. */
 export function watchRequest(
   message: wire.WatchRequest,
   { id, timeoutMs }: Frame,

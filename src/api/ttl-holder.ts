@@ -1,10 +1,10 @@
 /**
- * Decides who holds a TTL registration: an identity together with the registered address and port.
- * Each holder has a session of its own, whose name is derived from these, so any member can find it
- * and no request of another holder passes through it.
+ * Decides who owns a TTL registration: an identity together with the registered address and port.
+ * Each owner has its own session, whose name is derived from these, so any member can find it and
+ * no other owner's requests go through it.
  *
- * A name consists of a fixed prefix, a hash of the holder, and a hash of the health checks that the
- * holder has delegated to the members.
+ * A session name consists of a fixed prefix, a hash of the owner, and a hash of the health checks
+ * that the owner has delegated to the members.
  */
 import { createHash } from 'node:crypto';
 import { shownBy } from '../admission/fair-share.js';
@@ -25,11 +25,17 @@ export interface TtlRegistration extends TtlClaim {
   readonly instance: Instance;
 }
 
-/** The registration that a request refers to. Not every protocol can state address and port. */
+/**
+ * The registration that a request refers to. Address and port are optional, because not every
+ * protocol sends them.
+ */
 export type Target = Pick<InstanceSpec, 'service' | 'id'> &
   Partial<Pick<InstanceSpec, 'address' | 'port'>>;
 
-/** The source address is not part of the name, because it may change between two requests. */
+/**
+ * Derives the name of an owner's session. The source address is not part of it, because it may
+ * change between requests.
+ */
 export function sessionName(holder: Holder, checks = ''): Uint8Array {
   const { identities, namespace, service, id, address, port } = holder;
   const key = JSON.stringify([shownBy(identities) ?? '', namespace, service, id, address, port]);
@@ -44,15 +50,18 @@ export function isSessionOf(name: Uint8Array, holder: Holder): boolean {
   return Buffer.compare(name.subarray(0, CHECKS_OFFSET), expected) === 0;
 }
 
-/** Whether the holder itself registered these checks, and not another writer of its node. */
+/**
+ * Returns whether the owner itself registered these checks, as opposed to another client that wrote
+ * its node.
+ */
 export function hasDelegated(name: Uint8Array, checks: string): boolean {
   return Buffer.compare(name.subarray(CHECKS_OFFSET), hash(checks, CHECKS_BYTES)) === 0;
 }
 
 /**
- * Whether a request with the holder's identity comes from another server. Without a stated address
- * only a source address that belongs to a former holder, and not to the current one, shows that: an
- * unknown source address may be the holder's new one.
+ * Returns whether a request with the owner's identity comes from a different server. If the request
+ * has no address, this is true only if its source address belongs to a former owner and not to the
+ * current one, because an unknown source may be the owner's new address.
  */
 export function isFromOtherServer(
   { address, port }: Target,

@@ -1,9 +1,9 @@
 /**
- * TTL registrations, for every protocol and through any member. `ttl-holder.ts` decides who holds
- * one.
+ * TTL registrations, which a server keeps alive by renewing them through any member and any
+ * protocol. `ttl-holder.ts` decides who owns one.
  *
- * Invariants: an unchanged renewal writes nothing. Every request of a session renews it, so a
- * request joins a session only after it has been accepted.
+ * Invariants: an unchanged renewal writes nothing. Every request in a session renews it, so a
+ * request joins the session only after it has been accepted.
  */
 
 import { validateBody } from '../codec/command.js';
@@ -35,9 +35,9 @@ import {
 export interface Kept {
   readonly instance: Instance;
   readonly revision: Revision;
-  /** When to say it again. */
+  /** How long the client should wait before it renews. */
   readonly renewAfterMs: number;
-  /** When it drains: after so long all of its callers have heard of it. */
+  /** For a draining instance, the time after which all its callers have been notified. */
   readonly drainWaitMs: number;
 }
 
@@ -63,11 +63,13 @@ interface Saying {
   readonly told: Promise<Told>;
 }
 
-/** Of somebody who has the place already. */
+/** Register options for an owner that updates its existing registration. */
 const KEEPING = { isStatic: false, takeover: false };
-/** Calls within a ttl, so that two in a row may fail. */
+/** Renewals per TTL, so that two in a row may fail. */
 const CALLS_PER_TTL = 3;
-/** Its session has ended, or was changed through another member meanwhile: it is looked for again, so often at most. */
+/**
+ * Maximum attempts when the session has expired or was changed concurrently through another member.
+ */
 const TRIES = 4;
 const CROSSED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SESSION_EXPIRED',
@@ -78,20 +80,23 @@ const CROSSED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 interface KeptContext extends CallContext {
-  /** Of a door whose callers are all in one: their protocol has no word for it, and sessions are those of the whole cluster. */
+  /**
+   * The fixed namespace of an adapter whose protocol has no namespaces. It is needed because
+   * session names are global to the cluster.
+   */
   readonly namespace?: string | undefined;
 }
 
 export class KeptRegistrations {
   readonly #context: KeptContext;
-  /** Under way at this member, by their session's name. */
+  /** In-flight registration requests on this member, by session name. */
   readonly #said = new Map<string, Saying>();
 
   constructor(context: KeptContext) {
     this.#context = context;
   }
 
-  /** Registers, or says that the server lives. Rejects with a RollcallError. */
+  /** Registers an instance or renews its registration. Rejects with a RollcallError. */
   async keep(message: wire.RegisterTtlRequest, caller: KeptCaller): Promise<Kept> {
     const terms = this.#termsOf(message, caller);
     const told = await this.#once(terms, () => untilUncrossed(() => this.#keep(terms, caller)));
@@ -105,8 +110,8 @@ export class KeptRegistrations {
   }
 
   /**
-   * Renews a registration, and changes it if `alter` is given, for a protocol that does not repeat
-   * it in full. Rejects like `leave`.
+   * Renews a registration, for protocols whose heartbeat does not repeat it in full. If `update` is
+   * given, it also changes the instance. Rejects like `deregister`.
    */
   renew(
     target: Target,
@@ -122,13 +127,13 @@ export class KeptRegistrations {
   }
 
   /**
-   * Renews the registration, and reports that a probe of the instance got no response. A healthy
-   * instance becomes a suspect. `timeoutMs` is the longest time from a failure to this report.
+   * Renews the registration and reports that a probe of the instance timed out, which turns a
+   * healthy instance into a suspect. `timeoutMs` is the longest time from a failure to this report.
    */
   reportTimeout(target: Target, caller: KeptCaller, timeoutMs: number): Promise<void> {
     const { service, id } = target;
     return this.#asHolder(target, caller, async ({ node, session }, talk) => {
-      // The instance's own state, without an operator's drain.
+      // Check the instance's self-reported state, ignoring an operator's drain.
       if (!isHealthy(decodeSpec(service, id, node.data)!)) await talk.touch();
       else
         await talk.change({ kind: 'reportTimeout', service, id, timeoutMs }, session.lastSeq + 1);
@@ -136,8 +141,8 @@ export class KeptRegistrations {
   }
 
   /**
-   * Deregisters at once. Rejects with NO_NODE if the caller's identity has no such registration,
-   * and with ID_IN_USE if another server with that identity holds it.
+   * Deregisters the instance immediately. Rejects with NO_NODE if the caller's identity has no such
+   * registration, and with ID_IN_USE if another server with that identity owns it.
    */
   leave(target: Target, caller: KeptCaller): Promise<Revision> {
     return this.#asHolder(target, caller, async ({ session }, talk) => {
@@ -146,9 +151,9 @@ export class KeptRegistrations {
   }
 
   /**
-   * The caller as which a member reports the results of `checks`: the holder, with the identities
-   * and permissions that its session has on record. Rejects with NO_NODE unless the holder has
-   * delegated exactly these checks.
+   * Returns the caller on whose behalf a member reports the results of `checks`: the registration's
+   * owner, with the identities and permissions recorded in its session. Rejects with NO_NODE unless
+   * the owner has delegated exactly these checks.
    */
   async delegatorOf(target: Target, checks: string): Promise<KeptCaller> {
     const member = { party: { identities: [MEMBER_ITSELF] }, timeoutMs: 0 };
@@ -160,7 +165,10 @@ export class KeptRegistrations {
     return { party: { identities }, address: held.instance.address, timeoutMs: 0 };
   }
 
-  /** Runs `act` in the registration's session, if the caller is its holder. */
+  /**
+   * Runs `action` in the registration's session if the caller owns the registration, and rejects
+   * otherwise.
+   */
   async #asHolder<Result>(
     target: Target,
     caller: KeptCaller,
@@ -188,7 +196,10 @@ export class KeptRegistrations {
     return { identities: party.identities, namespace, service, id, address, port };
   }
 
-  /** Who says the same meanwhile gets the same answer; who says something else waits for his turn. */
+  /**
+   * Deduplicates concurrent requests for one session (single flight): an identical request shares
+   * the result, and a different one waits its turn.
+   */
   async #once(terms: Terms, say: () => Promise<Told>): Promise<Told> {
     const name = Buffer.from(terms.secretHash).toString('base64');
     const { registeredAt: _, ...spec } = terms.spec;
@@ -240,7 +251,7 @@ export class KeptRegistrations {
       converse(this.#context, caller, async (talk) => {
         const { secretHash, ttlMs: timeoutMsWanted, label } = terms;
         const wanted = { secretHash, timeoutMsWanted, graceMs: 0, label };
-        // Or the one that there is, with the ttl that is wanted now.
+        // If the session already exists, this reuses it with the new TTL.
         const opened = await talk.ask({ type: 'openSession', ...wanted });
         return keepIn(outcomeOf(opened, 'attached'), terms, talk);
       })
@@ -271,7 +282,7 @@ async function untilUncrossed<Result>(attempt: () => Promise<Result>): Promise<R
   }
 }
 
-/** Undefined: as far as this member knows there is none. */
+/** Shares the session with this name. Returns undefined if this member knows no such session. */
 async function share(
   talk: Conversation,
   secretHash: Uint8Array,
@@ -284,16 +295,19 @@ async function share(
   }
 }
 
-/** Joins the session that was read. If it has ended since, the request is tried again. */
+/**
+ * Joins the session of a registration that was just read. If it has expired since, throws an error
+ * that causes a retry.
+ */
 async function join(talk: Conversation, { session }: TtlRegistration): Promise<void> {
   if ((await share(talk, session.name))?.session !== session.id)
     throw new RollcallError('SESSION_EXPIRED', 'the registration has just ended');
 }
 
 /**
- * Rejects as the registration would, but without a session and without a write. A denial is left to
- * the registration itself, so that it is logged and counted. A caller without `register` never gets
- * here: it may not read the registration.
+ * Throws the error that the registration would fail with, without opening a session or writing. A
+ * permission denial is left to the real registration, so that it is logged and counted. A caller
+ * without the `register` permission never gets here, because it cannot read the registration.
  */
 async function assertAcceptable(
   talk: Conversation,
@@ -313,7 +327,7 @@ async function keepIn(
 ): Promise<Told> {
   const { spec, takeover } = terms;
   const { held, revision } = await readRegistration(talk, spec);
-  // Only the TTL was new, or the same request has succeeded through another member.
+  // Only the TTL changed, or the same request has already succeeded through another member.
   if (isUnchanged(held, terms)) {
     await talk.touch();
     return { instance: held.instance, revision };
@@ -343,7 +357,7 @@ function read(talk: Conversation, query: Query) {
   return talk.ask({ type: 'read', query, consistency: 'linearizable', minRevision: asRevision(0) });
 }
 
-/** When it was registered is its own business. */
+/** Returns whether `spec` equals the stored instance data, ignoring the registration time. */
 export function isSaidBy(
   spec: InstanceSpec,
   {

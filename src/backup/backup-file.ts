@@ -1,4 +1,7 @@
-/** Reads a backup from a file or from standard input, and says what is in it. Nothing is trusted but what its checksums cover. */
+/**
+ * The backup file format: reading a backup from a file or standard input, summarizing it, and
+ * writing one. Only data covered by a checksum is trusted.
+ */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
@@ -18,18 +21,19 @@ export interface Contents {
   readonly nodes: number;
   readonly instances: number;
   readonly sessions: number;
-  /** Of the whole file. */
+  /** Size of the whole file in bytes. */
   readonly bytes: number;
 }
 
-/** In place of a file: standard input or output. */
+/** The file name that stands for standard input or standard output. */
 export const STANDARD = '-';
 const SERVICES_PREFIX = Buffer.from(`${SERVICES_ROOT}/`);
 const READ_BYTES = 256 * 1024;
 
 /**
- * Throws CORRUPT, NEWER_VERSION, OLDER_VERSION, INVALID_ARGUMENT for what is no backup, or what the system says of the file. `took` is
- * told of the bytes of each piece that is read.
+ * Opens a backup and returns its header and an iterator over its rows. Throws CORRUPT,
+ * NEWER_VERSION, OLDER_VERSION, INVALID_ARGUMENT if the file is not a backup, or a file system
+ * error. `onBytesRead` is called with the size of each chunk that is read.
  */
 export async function openBackup(file: string, took: (bytes: number) => void = () => {}) {
   const name = nameOf(file);
@@ -39,7 +43,10 @@ export async function openBackup(file: string, took: (bytes: number) => void = (
   if (head === undefined) throw unreadable(name);
   const needed = head.meta.formatVersion;
   if (needed > KNOWN_VERSION) throw newerVersion(name, { needed, known: KNOWN_VERSION });
-  /** Once, in the order of their keys. Throws CORRUPT where the file is damaged or ends early. */
+  /**
+   * The rows in key order; they can be iterated only once. Iteration throws CORRUPT if the file is
+   * damaged or truncated.
+   */
   const rows = rowsIn(blocks, name);
   return { head, rows };
 }
@@ -68,12 +75,18 @@ async function* rowsIn(
   }
 }
 
-/** The checksums hold, so it was written so. */
+/**
+ * Error for a backup whose checksums are valid but whose content is not, which means that it was
+ * written that way.
+ */
 function unreadable(name: string): RollcallError {
   return new RollcallError('CORRUPT', `${name} is whole, and holds what is no state of a cluster`);
 }
 
-/** Two levels below the root of services: the key is a byte and the path. */
+/**
+ * Returns whether a row key names an instance, which is a node two levels below the services root.
+ * A key is one type byte followed by the path.
+ */
 function isInstance(key: Uint8Array): boolean {
   const path = Buffer.from(key.buffer, key.byteOffset + 1, key.length - 1);
   if (!path.subarray(0, SERVICES_PREFIX.length).equals(SERVICES_PREFIX)) return false;
@@ -81,7 +94,10 @@ function isInstance(key: Uint8Array): boolean {
   return end >= 0 && !path.includes('/', end + 1);
 }
 
-/** Reads all of it, and holds every checksum and the digest of the state against what is there. */
+/**
+ * Reads an entire backup, verifies all checksums and the state digest, and returns a summary of its
+ * contents.
+ */
 export async function surveyBackup(file: string): Promise<Contents> {
   const counts = { nodes: 0, instances: 0, sessions: 0, bytes: 0 };
   const { head, rows } = await openBackup(file, (bytes) => {
@@ -100,17 +116,24 @@ export async function surveyBackup(file: string): Promise<Contents> {
   return { head, ...counts };
 }
 
-/** The last byte is the version of this layout; 1 was that of builds before the first release. */
+/**
+ * The bytes that start every backup file. The last byte is the format version; version 1 was used
+ * by pre-release builds.
+ */
 const FIRST_LINE = Buffer.from('rollcall backup\n\x02');
 const VERSION_AT = FIRST_LINE.length - 1;
-/** Length, checksum of the content, checksum of these two: four bytes each. */
+/**
+ * Size of a block header: the length, the content checksum, and a checksum of those two, four bytes
+ * each.
+ */
 const PREFIX_BYTES = 12;
 const NOTHING = new Uint8Array(0);
 
 /**
- * The layout: a first line that says what it is, then blocks, each behind its length and checksums, and an empty one at
- * the end. Each checksum goes on from the one before it, so no block can be missing, doubled or of another file. Of the
- * contents of all blocks: what to write, a block at a time.
+ * Encodes blocks as a backup file, yielding the bytes to write one block at a time. The file
+ * consists of the magic line, then the blocks, each preceded by its length and checksums, and
+ * finally an empty block. Each checksum is chained to the previous one, which detects missing,
+ * duplicated or foreign blocks.
  */
 export async function* toFile(blocks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   yield FIRST_LINE;
@@ -127,7 +150,10 @@ export async function* toFile(blocks: AsyncIterable<Uint8Array>): AsyncGenerator
   yield framed(NOTHING);
 }
 
-/** The contents of all blocks. Throws on whatever `toFile` does not write; `name`: what to call the file then. */
+/**
+ * Decodes a backup file and yields the content of each block. Throws on anything that
+ * `encodeBackupFile` would not write. `name` identifies the file in error messages.
+ */
 async function* fromFile(
   bytes: AsyncIterable<Uint8Array>,
   name: string,
@@ -175,12 +201,12 @@ function damaged(name: string, from: number, to: number): RollcallError {
   return new RollcallError('CORRUPT', `${name} is damaged between bytes ${from} and ${to}`);
 }
 
-/** Bytes as they are asked for, in place of how they come. */
+/** Buffered reader that returns exact byte counts from a stream of arbitrarily sized chunks. */
 class Source {
   readonly #pieces: AsyncIterator<Uint8Array>;
   readonly #name: string;
   #kept: Buffer = Buffer.alloc(0);
-  /** Taken so far. */
+  /** Number of bytes consumed so far. */
   offset = 0;
 
   constructor(bytes: AsyncIterable<Uint8Array>, name: string) {
@@ -192,7 +218,7 @@ class Source {
     return (await this.peek(1)).length > 0;
   }
 
-  /** Fewer at the end. */
+  /** Returns the next `length` bytes without consuming them, or fewer at the end of the stream. */
   async peek(length: number): Promise<Buffer> {
     if (this.#kept.length < length) {
       const parts = [this.#kept];
@@ -220,8 +246,9 @@ class Source {
 }
 
 /**
- * Writes a backup to a file: it is there as a whole, on disk and under its name, or not at all. `blocks`: as a member
- * gives them. Answers the bytes written; `wrote` is told of them as they grow.
+ * Writes a backup file atomically: the file is either complete and durable under its name, or
+ * absent. `blocks` are the backup blocks as a member streams them. Returns the number of bytes
+ * written, and calls `onProgress` with the running total.
  */
 export async function writeBackup(
   file: string,
@@ -231,7 +258,8 @@ export async function writeBackup(
   const found = await stat(file).catch(() => undefined);
   if (found?.isDirectory() === true)
     throw new RollcallError('INVALID_ARGUMENT', `${file} is a folder: name a file in it`);
-  // It holds what every node holds, whoever may read that.
+  // Restrict the file to its owner, because a backup contains the data of every node regardless of
+  // ACLs.
   return await writeWhole(file, PRIVATE_FILE, async (out) => {
     let bytes = 0;
     for await (const part of toFile(blocks)) {

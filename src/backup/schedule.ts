@@ -1,9 +1,11 @@
 /**
- * Backups that a member takes by itself, again and again, into a folder of which its oldest go. What is there already
- * counts: a member that starts again takes the next when it is due. One that fails is said, and tried again soon.
+ * Scheduled backups: a member periodically writes a backup to a directory and prunes the oldest
+ * ones. Existing files count, so a restarted member takes the next backup when it is due. A failed
+ * backup is logged and retried soon.
  *
- * Invariant: nothing goes but what this member took of this history of its cluster, and never the latest of that, whatever
- * the clock says or said. What was saved before a recovery may hold what that has lost.
+ * Invariant: a member prunes only its own backups of the current cluster epoch, and never the
+ * latest one, even if the clock is or was wrong. Backups from before a disaster recovery are kept,
+ * because they may contain data that the recovery lost.
  */
 import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
@@ -17,12 +19,15 @@ import { writeBackup } from './backup-file.js';
 export interface BackupPlan {
   readonly dir: string;
   readonly everyMs: number;
-  /** So many are kept. */
+  /** Number of backups to retain. */
   readonly keep: number;
 }
 
 export interface ScheduleOptions extends BackupPlan {
-  /** Others may use the same folder: members of this cluster, and those of another that are called the same. */
+  /**
+   * The member name, which is part of each file name together with the cluster name and epoch.
+   * Other members, even of another cluster with the same names, may share the directory.
+   */
   readonly member: string;
   readonly cluster: string;
   readonly history: History;
@@ -31,11 +36,20 @@ export interface ScheduleOptions extends BackupPlan {
 }
 
 const RETRY_MS = 60_000;
-/** Timers end after 24 days at most. */
+/**
+ * Maximum duration of a single sleep. Longer waits are split, because Node.js timers overflow after
+ * about 24 days.
+ */
 const SLEEP_MS_MAX = 3_600_000;
-/** Of the hash of a history: enough to tell a few clusters apart. */
+/**
+ * Number of hex digits of the cluster epoch's hash in file names, enough to tell a few clusters
+ * apart.
+ */
 const HISTORY_DIGITS = 8;
-/** What follows the owner, as in 20261222T141209Z.backup: the order of names is that of time. */
+/**
+ * Matches the part of a file name after the member's prefix, such as 20261222T141209Z.backup.
+ * Sorting by name sorts by time.
+ */
 const REST = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.unfinished-[0-9a-f-]+)?$/;
 
 interface Found {
@@ -46,9 +60,9 @@ interface Found {
 
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
-  /** What the names of its own begin with. */
+  /** The prefix of this member's backup file names. */
   readonly #owner: string;
-  /** When the latest was taken, by a clock that nobody sets; the start, when there is none. */
+  /** Monotonic time of the latest backup, or of startup if there is none. */
   #latestAtMs = performance.now();
 
   constructor(options: ScheduleOptions) {
@@ -58,7 +72,7 @@ export class BackupSchedule {
     this.#owner = `${cluster}-${hash.slice(0, HISTORY_DIGITS)}-${member}-`;
   }
 
-  /** Since the latest was taken, or since the start when there is none. */
+  /** Time since the latest backup, or since startup if there is none. */
   get ageMs(): number {
     return performance.now() - this.#latestAtMs;
   }
@@ -67,7 +81,7 @@ export class BackupSchedule {
     return this.#options.everyMs;
   }
 
-  /** Until it is aborted. Never rejects. */
+  /** Takes backups on schedule until the signal aborts. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { everyMs, dir, logger } = this.#options;
     let dueAtMs = await this.#firstDue();
@@ -88,10 +102,13 @@ export class BackupSchedule {
     }
   }
 
-  /** One whose time is still to come was taken while a clock was wrong: nobody knows when. */
+  /**
+   * Returns the monotonic time at which the first backup is due. Backups with a future timestamp
+   * are ignored, because they were taken while the clock was wrong and their age is unknown.
+   */
   async #firstDue(): Promise<number> {
     const nowMs = Date.now();
-    // What is wrong with the folder is said when one is taken.
+    // Ignore directory errors here. They are reported when the backup is attempted.
     const found = await this.#found('whole').catch(() => []);
     const latest = found.findLast(({ timeMs }) => timeMs <= nowMs);
     if (latest === undefined) return performance.now();
@@ -102,7 +119,7 @@ export class BackupSchedule {
   async #takeNext(signal: AbortSignal): Promise<void> {
     const { dir, keep, take, logger } = this.#options;
     await makeDirectory(dir, PRIVATE_FOLDER);
-    // A process that was killed while it took one has left its part.
+    // Delete partial files left by a process that was killed during a backup.
     for (const { file } of await this.#found('unfinished')) await rm(join(dir, file));
     const before = await this.#found('whole');
     const name = this.#nameAt(Date.now(), before);
@@ -112,7 +129,10 @@ export class BackupSchedule {
     await this.#removeOldest(before, before.length + 1 - keep);
   }
 
-  /** Where that is not allowed, as in an archive that only grows, the next is taken when it is due all the same. */
+  /**
+   * Deletes the `count` oldest backups. A failure, as in an append-only archive, is logged and does
+   * not affect the schedule.
+   */
   async #removeOldest(found: readonly Found[], count: number): Promise<void> {
     const { dir, logger } = this.#options;
     for (const { file } of inOrder(found, Date.now()).slice(0, Math.max(0, count)))
@@ -124,14 +144,17 @@ export class BackupSchedule {
       });
   }
 
-  /** Where a clock was set back, one of that second may be there already. */
+  /**
+   * Returns an unused file name for the given time. If the clock was set back, the name for this
+   * second may exist, and the next free second is used.
+   */
   #nameAt(nowMs: number, before: readonly Found[]): string {
     const stamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
     const name = `${this.#owner}${stamp}.backup`;
     return before.some(({ file }) => file === name) ? this.#nameAt(nowMs + 1_000, before) : name;
   }
 
-  /** Its own, in the order of their names. */
+  /** Lists this member's backup files in the given state, sorted by name. */
   async #found(state: Found['state']): Promise<Found[]> {
     const files = await readdir(this.#options.dir).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return [];
@@ -145,7 +168,9 @@ export class BackupSchedule {
   }
 }
 
-/** Oldest first: what claims to be of the future is older than what is known to be of the past. */
+/**
+ * Orders backups for pruning, oldest first. Backups with a future timestamp count as the oldest.
+ */
 function inOrder(found: readonly Found[], nowMs: number): Found[] {
   const isAhead = ({ timeMs }: Found): boolean => timeMs > nowMs;
   return [...found.filter(isAhead), ...found.filter((each) => !isAhead(each))];

@@ -1,58 +1,78 @@
 /**
- * The roll as doors read it that ask again and again: sets at a revision, what has changed since, and waiting for more. What fills
- * it is another's: a member's tree, or lists that somebody has saved.
+ * The catalog interface for protocol adapters whose clients poll: read a service at a revision, get
+ * the changes since, and wait for the next change. Implementations are backed by a member's tree or
+ * by saved instance lists.
  */
 import type { Instance } from '../model/instance.js';
 import type { Split } from '../model/split.js';
 import type { RollChange } from './changes.js';
 import type { SettingsView } from './service-view.js';
 
-/** A service as one reader sees it. Invariant: all changes up to `revision` are in it, of a session that ended as a whole too. */
+/**
+ * A service as one client sees it. Invariant: it reflects all changes up to `revision`, including
+ * all removals of a session that ended.
+ */
 export interface RollSet {
-  /** In the order of joining; the same array as long as nothing changes, nor the settings. */
+  /**
+   * The instances in registration order. The array keeps its identity until the instances or the
+   * settings change.
+   */
   readonly instances: readonly Instance[];
   readonly settings: SettingsView;
   readonly revision: number;
-  /** Of its own last change: whoever names it waits for the next one. At least 1. */
+  /**
+   * The revision of the service's last change, at least 1. A client passes it back to wait for the
+   * next change.
+   */
   readonly changed: number;
-  /** Whose revisions those are. */
+  /** The token of the cluster epoch that the revisions belong to. */
   readonly clusterEpoch: string;
   /**
-   * What has happened after that revision, in order. Undefined: it is of another history, or too long ago, and the set itself
-   * says it.
+   * Returns the changes after a revision, in order. Returns undefined if the revision is too old or
+   * from another cluster epoch; the caller must then use the full instance list.
    */
   since(revision: number): readonly RollChange[] | undefined;
 }
 
-/** All services as one reader sees them. The same promise as for one. */
+/** All services as one client sees them, with the same consistency guarantee as `ServiceState`. */
 export interface RollWhole {
-  /** Those that have instances, in the order of their names; each in the order of joining. */
+  /** The services that have instances, sorted by name. Each list is in registration order. */
   readonly services: ReadonlyMap<string, readonly Instance[]>;
-  /** Of those services where two versions share the users. With another split `services` is another map. */
+  /** The traffic splits, by service name. When a split changes, `services` is a new map too. */
   readonly splits: ReadonlyMap<string, Split>;
   readonly revision: number;
-  /** Of the last change of any instance, or of the settings of a service. At least 1. */
+  /** The revision of the last change to any instance or service settings, at least 1. */
   readonly changed: number;
   readonly clusterEpoch: string;
 }
 
 export interface RollWait {
-  /** What the reader has: `changed` of an earlier set. One above the set's own is of elsewhere, and answered at once. */
+  /**
+   * The `lastChangeRevision` that the client already has. A value above the current one comes from
+   * another cluster or epoch, and the wait returns immediately.
+   */
   readonly after: number;
   readonly waitMs: number;
-  /** He waits no longer. */
+  /** Aborts the wait. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface RollPort<Reader> {
   /**
-   * Never an empty set for want of a better one: rejects with a RollcallError while nothing is known, as after a start, or when the
-   * reader may not read there. Without a leader it is the set as it was known last.
+   * Returns a service's current state. It never substitutes an empty list for missing data: it
+   * rejects with a RollcallError while nothing is known, as just after a start, or if the client
+   * may not read the service. Without a leader, it returns the last known state.
    */
   read(service: string, reader: Reader): Promise<RollSet>;
-  /** The set when it has changed, or as it is when the time is over. */
+  /**
+   * Resolves with the service's state when it changes, or with the unchanged state when the wait
+   * times out.
+   */
   next(service: string, reader: Reader, wait: RollWait): Promise<RollSet>;
-  /** Every service that the reader may read, for protocols that ask for all at once. */
+  /**
+   * Returns every service that the client may read, for protocols that fetch the whole catalog at
+   * once.
+   */
   readAll(reader: Reader): Promise<RollWhole>;
   nextOfAll(reader: Reader, wait: RollWait): Promise<RollWhole>;
 }

@@ -1,6 +1,7 @@
 /**
- * What a change of an instance is to one who follows the roll: it joins, changes or leaves, or it is nothing to
- * tell. The one place that decides this, for whoever is told, and however much of the roll they keep.
+ * Classifies a change to an instance's node as a join, a change, a leave or nothing for a
+ * subscriber. This is the only place that decides it, for all subscribers, however much of the
+ * instance list they keep.
  */
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
 import type { Cause, EventType } from '../model/event.js';
@@ -16,13 +17,19 @@ export type RollChange = {
 );
 
 export interface NodeChange {
-  /** What happened to its node, and why. */
+  /** The event type of the node change. `cause` gives the reason. */
   readonly type: EventType;
   readonly cause: Cause;
   readonly revision: number;
-  /** As the reader was told of it last; undefined: it was not, or was told that it left. */
+  /**
+   * The instance as last sent to the subscriber. Undefined if it was never sent, or was sent as a
+   * leave.
+   */
   readonly before: Instance | undefined;
-  /** undefined: the node is gone, or holds no instance: somebody wrote there by hand. */
+  /**
+   * The instance after the change. Undefined if the node was deleted or was overwritten with data
+   * that is not an instance.
+   */
   readonly now: Instance | undefined;
 }
 

@@ -1,11 +1,12 @@
 /**
- * The effective instances of a service as a stream has sent them, and the changes from one such
- * view to the next. gRPC and SSE subscribers both use it. Pure.
+ * Tracks the effective instances of a service as they were sent on a stream, and computes the
+ * changes from one such view to the next. Both gRPC and SSE subscribers use it. Pure.
  *
- * `effectiveInstances` normalizes the weights of a split, so one join changes the weight of a whole
- * side. A view keeps the weights that were sent instead, and puts a new instance on their scale.
- * Invariant: a view has the instances of `effectiveInstances`, the same ones have weight 0, and
- * each side's share is within SHARE_TOLERANCE of its share there.
+ * `effectiveInstances` normalizes the weights of a traffic split, so one join would change the
+ * weights of a whole side. A view instead keeps the weights that were already sent, and scales a
+ * new instance to match them. Invariant: a view has the same instances as `effectiveInstances`, the
+ * same ones have weight 0, and each side's traffic share is within SHARE_TOLERANCE of its exact
+ * share.
  */
 import { madeOnce } from '../lib/collections/group-by.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
@@ -23,9 +24,12 @@ import {
 } from './routing.js';
 import { type Side, sideOf, splitOf } from './split.js';
 
-/** How far a side's share may be off, relative to that share, before weights are sent again. */
+/** Maximum relative error of a side's traffic share before its weights are sent again. */
 const SHARE_TOLERANCE = 0.02;
-/** The largest weight stays within this factor of WEIGHT_MAX, for precision and against overflow. */
+/**
+ * The largest weight must stay within this factor of WEIGHT_MAX, to preserve precision and avoid
+ * overflow.
+ */
 const SCALE_DRIFT_MAX = 4;
 const SIDES = ['old', 'new'] as const;
 
@@ -34,7 +38,7 @@ type BySide<T> = Readonly<Record<Side, T>>;
 
 interface Entry {
   readonly registered: Instance;
-  /** The same instance, with the weight that subscribers have. */
+  /** The same instance with the weight that was sent to subscribers. */
   readonly sent: Instance;
 }
 
@@ -47,16 +51,19 @@ interface Scale {
 export interface EffectiveView {
   /** The revision of the service's last change. */
   readonly changed: number;
-  /** In registration order. */
+  /** The effective instances, in registration order. */
   readonly instances: readonly Instance[];
   readonly entries: ReadonlyMap<string, Entry>;
-  /** Set while both sides of a split receive traffic. */
+  /** The weight scale. It is set while both sides of a split receive traffic. */
   readonly scale: Scale | undefined;
 }
 
 const hasNoneToRoute = madeOnce((instances: readonly Instance[]) => !instances.some(needsRouting));
 
-/** Whether the effective instances are the registered ones, under every filter. */
+/**
+ * Returns whether the effective instances equal the registered ones under every filter, so that no
+ * routing is needed.
+ */
 export function isUnrouted({ instances, settings }: Service): boolean {
   return splitOf(settings) === undefined && hasNoneToRoute(instances);
 }
@@ -81,7 +88,7 @@ function cached(
   return view;
 }
 
-/** The view of a subscriber that was sent the instances as they are registered. */
+/** Returns the view of a subscriber that was sent the instances exactly as they are registered. */
 export function registeredView(
   service: Service,
   filter: InstanceFilter | undefined,
@@ -94,8 +101,8 @@ export function registeredView(
 }
 
 /**
- * Returns the view of a revision, computed once for each filter. It continues the scale of
- * `previous`, the view of whichever subscriber asks first.
+ * Returns the effective view at the service's revision, computed once per filter. It continues the
+ * weight scale of `previous`, which is the view of the first subscriber to request it.
  */
 export function effectiveView(
   service: Service,
@@ -119,7 +126,7 @@ function viewOf({ changed }: Service, entries: readonly Entry[], scale?: Scale):
   return { changed, instances: entries.map(({ sent }) => sent), entries: byId, scale };
 }
 
-/** Sums over the endpoints of each side. */
+/** Sums the counts and weights of the endpoints on each side of a split. */
 function totalsOf(entries: readonly Entry[], split: Split) {
   const zero = () => ({ count: 0, registered: 0, sent: 0, largest: 0 });
   const totals = { old: zero(), new: zero() };
@@ -144,8 +151,8 @@ function scaleOf(entries: readonly Entry[], split: Split): Scale | undefined {
 }
 
 /**
- * Keeps all weights that were sent, or else those of the side with more endpoints. Returns
- * undefined if neither gives the sides their shares, or if the split has changed.
+ * Tries to keep all weights that were already sent, or else those of the side with more endpoints.
+ * Returns undefined if neither gives the sides their traffic shares, or if the split has changed.
  */
 function continueScale(
   exact: readonly Entry[],
@@ -195,9 +202,9 @@ const changesTo = madeOnce(
 );
 
 /**
- * Returns the changes that turn one view into another; the same array for all subscribers.
- * `to` is a view of `service`, and `missed` are the registered changes in between, if they are
- * still known. An instance that is still registered leaves with the reason `filtered`.
+ * Returns the changes that turn one view into another. All subscribers get the same array. `to` is
+ * a view of `service`, and `missed` holds the registered changes in between, if they are still
+ * known. An instance that is still registered leaves with the reason `filtered`.
  */
 export function changesBetween(
   from: EffectiveView,

@@ -4,12 +4,14 @@
  */
 import { parseHistory } from '../model/cluster-epoch.js';
 
-/** A cluster keeps its id through recoveries. */
+/** Returns the cluster ID in an epoch token. It stays the same across disaster recoveries. */
 export function clusterOf(history = ''): string {
   return parseHistory(history)?.lineage ?? '';
 }
 
-/** Their revisions can be compared. */
+/**
+ * Returns whether revisions from the two epochs can be compared. An empty token matches any epoch.
+ */
 export function isSameHistory(a = '', b = ''): boolean {
   return a === b || a === '' || b === '';
 }

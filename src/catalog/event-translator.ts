@@ -1,7 +1,8 @@
 /**
- * What one reader of a service is told, when its instances are not kept for it: an event says by itself whether
- * its instance was on the roll before. With a filter, ids are kept: of those that the reader was told of, once it
- * was shown the whole; until then of those that did not pass, and any other may be one that it was told of.
+ * Translates tree events into instance changes for one subscriber without caching the instances,
+ * because each event says whether its instance was registered before. With a filter, it tracks ids.
+ * After a snapshot, these are the ids sent to the subscriber. Before one, they are the ids that
+ * failed the filter, and any other id may have been sent.
  */
 import { decodeInstance, decodePlace, instanceAt } from '../codec/instance.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
@@ -15,22 +16,22 @@ import { wholeSpec } from './spec.js';
 
 export class RollReader {
   readonly #filter: InstanceFilter | undefined;
-  /** Ids that it was told of; undefined until it is shown the whole. */
+  /** The ids sent to the subscriber. Undefined until it receives a snapshot. */
   #inside: Set<string> | undefined;
-  /** Until then: ids that did not pass when they were seen last. */
+  /** Before the first snapshot: the ids that failed the filter when they were last seen. */
   readonly #outside = new Set<string>();
 
   constructor(filter?: InstanceFilter) {
     this.#filter = filter;
   }
 
-  /** A snapshot begins; its parts follow by `show`. */
+  /** Starts a snapshot. Pass its chunks to `filterSnapshot`. */
   startOver(): void {
     if (this.#filter !== undefined) this.#inside = new Set();
     this.#outside.clear();
   }
 
-  /** The nodes that pass the filter. */
+  /** Returns the snapshot nodes that pass the filter, and records their ids as sent. */
   show(nodes: readonly TreeNode[]): readonly TreeNode[] {
     if (this.#filter === undefined) return nodes;
     return nodes.filter((node) => {
@@ -41,7 +42,10 @@ export class RollReader {
     });
   }
 
-  /** `wasThere`: on the roll when the reader was told of it last, if that was not right before the event. */
+  /**
+   * Translates one event. If earlier events were coalesced, `wasRegistered` says whether the
+   * instance was registered when the subscriber was last notified of it.
+   */
   see(event: TreeEvent, wasThere?: boolean): RollChange | undefined {
     const { type, cause, revision } = event;
     const shown = decodeInstance(event);
@@ -70,19 +74,25 @@ export class RollReader {
   }
 }
 
-/** Right before the event. `shown`: the instance that it shows, for who has looked. */
+/**
+ * Returns whether the instance was registered just before the event. Pass `instance` if the event
+ * is already decoded.
+ */
 function wasOnRoll(event: TreeEvent, shown?: Instance): boolean {
   if (isNew(event)) return false;
-  // Unless it was written, the node holds what it held before.
+  // Only a `changed` event writes data. Any other event carries the data that the node had before.
   return event.type === 'changed' || (shown ?? decodePlace(event.data)) !== undefined;
 }
 
-/** Neither the node nor an instance in it was there before. */
+/** Returns whether the node held no instance, or did not exist, before the event. */
 function isNew({ type, wasVacant }: TreeEvent): boolean {
   return type === 'created' || wasVacant === true;
 }
 
-/** Of a node that no longer holds an instance there is only the name to say. */
+/**
+ * Builds a stub with only the service name and id, for a node that no longer holds a valid
+ * instance.
+ */
 function bare({ path, stat, revision }: TreeEvent): Instance {
   const name = { service: nameOf(parentPath(path) ?? path), id: nameOf(path) };
   const nowhere = { address: '', port: 0, protocol: '', weight: 0, state: 'DOWN' } as const;
@@ -90,15 +100,15 @@ function bare({ path, stat, revision }: TreeEvent): Instance {
 }
 
 interface Waiting {
-  /** What happened first since the reader was told of it last. */
+  /** The first event for this instance since the subscriber was last notified of it. */
   readonly first: TreeEvent;
-  /** The event by which it left, if it did. */
+  /** The event that deleted the instance, if any. */
   readonly left: TreeEvent | undefined;
-  /** What it is now; undefined when it is not. */
+  /** The event with the instance's current state. Undefined if it is now deleted. */
   readonly now: TreeEvent | undefined;
 }
 
-/** An event, and whether its instance was on the roll as the reader knows it. */
+/** A buffered event, and whether its instance was registered as far as the subscriber knows. */
 export interface Waited {
   readonly event: TreeEvent;
   readonly wasThere: boolean;
@@ -106,17 +116,17 @@ export interface Waited {
 
 export interface Caught {
   readonly waited: readonly Waited[];
-  /** All that happened up to here is in it. */
+  /** The batch covers all changes up to this revision. */
   readonly revision: Revision;
-  /** Changes of several revisions were merged. */
+  /** True if changes from several revisions were merged. */
   readonly coalesced: boolean;
 }
 
 /**
- * What a reader of the roll has not been told while it takes no more: of each instance where it stands now,
- * against what the reader was told last. An instance that came and went meanwhile is not mentioned; one that went
- * and came again (another creation) leaves and joins. Bounded by the instances there were when it began and those
- * there are now.
+ * Coalescing buffer for a slow subscriber under backpressure. It holds each instance's latest state
+ * relative to what the subscriber last received. An instance that joined and left in the meantime
+ * is omitted; one that left and registered again yields a leave and a join. Its size is bounded by
+ * the number of instances at the start plus the number now.
  */
 export class RollBacklog {
   readonly #path: string;
@@ -124,7 +134,7 @@ export class RollBacklog {
   #revision: Revision = NO_INDEX;
   #batches = 0;
 
-  /** `path`: of the service. */
+  /** `path` is the path of the service's node. */
   constructor(path: string) {
     this.#path = path;
   }
@@ -149,7 +159,7 @@ export class RollBacklog {
     this.#batches = 0;
   }
 
-  /** All of it, in the order in which it happened. */
+  /** Removes and returns all buffered events in log order. */
   take(): Caught {
     const waited = [...this.#byPath.values()].flatMap(waitedOf).sort(byPlace);
     const caught = { waited, revision: this.#revision, coalesced: this.#batches > 1 };

@@ -1,4 +1,4 @@
-/** Which instances a reader of the roll wants: by tags, zone and state. */
+/** Filters instances by tags, zone and state. */
 import { decodeInstance } from '../codec/instance.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
 import type { TreeNode } from '../model/node.js';
@@ -12,7 +12,10 @@ export function passes(instance: Instance, filter: InstanceFilter | undefined): 
   return true;
 }
 
-/** Nodes that hold no instance (somebody wrote there by hand) are not on the roll. */
+/**
+ * Decodes the instances that match the filter. Nodes without valid instance data, such as manually
+ * written ones, are skipped.
+ */
 export function instancesOf(nodes: readonly TreeNode[], filter?: InstanceFilter): Instance[] {
   const instances: Instance[] = [];
   for (const node of nodes) {
@@ -22,7 +25,7 @@ export function instancesOf(nodes: readonly TreeNode[], filter?: InstanceFilter)
   return instances;
 }
 
-/** A key: the same text for filters that mean the same, empty without a filter. */
+/** Returns a cache key that is equal for equivalent filters, and empty if there is no filter. */
 export function filterText(filter: InstanceFilter = {}): string {
   const { states = [], zone = '', tags = {} } = filter;
   const pairs = Object.entries(tags).sort(([a], [b]) => (a < b ? -1 : 1));

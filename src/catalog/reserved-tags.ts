@@ -1,13 +1,14 @@
 /**
- * Tags in which an adapter stores, as JSON, what its protocol has and an instance has no field for.
- * Registrations may not set them. That is not a security boundary, because raw node writes bypass
- * it: whatever reads such a tag validates it, and ignores a malformed one.
+ * Reserved tags, in which a protocol adapter stores, as JSON, the protocol's fields that an
+ * instance has no place for. Registrations may not set them. This is not a security boundary,
+ * because raw node writes bypass it, so every reader validates such a tag and ignores a malformed
+ * one.
  */
 import type { InstanceSpec } from '../model/instance.js';
 
 export type ReservedTag = 'consul' | 'eureka';
 
-/** The tag that names the mirror that made a copy of an instance. */
+/** The tag that names the mirror that created a copy of an instance. */
 export const MIRRORED_FROM = 'mirrored-from';
 
 type Tags = InstanceSpec['tags'];
@@ -16,7 +17,7 @@ export function isReservedTag(name: string): name is ReservedTag {
   return name === 'consul' || name === 'eureka';
 }
 
-/** Checks the tag names that a user supplied. */
+/** Returns an error message if any user-supplied tag name is reserved. */
 export function reservedNameProblem(names: readonly string[]): string | undefined {
   const name = names.find(isReservedTag);
   return name && `the tag name "${name}" is reserved for internal use: choose another name`;
@@ -35,7 +36,7 @@ export function withoutReservedTags(tags: Tags): Tags {
   return Object.fromEntries(Object.entries(tags).filter(([name]) => !isReservedTag(name)));
 }
 
-/** The check for each field of a reserved tag. It gets `undefined` for a missing field. */
+/** A validator for each field of a reserved tag. It receives `undefined` for a missing field. */
 export type FieldChecks<T> = { readonly [Name in keyof T]-?: (value: unknown) => boolean };
 
 export function hasFields<T>(value: unknown, checks: FieldChecks<T>): value is T {
@@ -45,7 +46,9 @@ export function hasFields<T>(value: unknown, checks: FieldChecks<T>): value is T
   return entries.every(([name, check]) => check(fields[name]));
 }
 
-/** Returns undefined if the tag is missing or any of its fields is malformed. */
+/**
+ * Parses a reserved tag. Returns undefined if the tag is missing or any of its fields is malformed.
+ */
 export function parseReservedTag<T>(
   text: string | undefined,
   checks: FieldChecks<T>,

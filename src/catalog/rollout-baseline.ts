@@ -1,25 +1,37 @@
 /**
- * The results of the old version, against which a rollout compares the new one. Identities differ
- * (one is far away, another requests only missing pages), so each is compared with its own earlier
- * results where it has them. Pure.
+ * The baseline of a rollout: the results of the old version, against which the new one is compared.
+ * Identities differ (one is far away, another requests only missing pages), so each is compared
+ * with its own earlier results if it has any. Pure.
  */
 import { CallTimes } from '../lib/latency-histogram.js';
 import { type CallCounts, type Fared, faredOf, type SideCalls } from '../model/call-stats.js';
 import type { Baseline, CallSummary } from '../model/rollout.js';
 
-/** Fewer responses say nothing about a version that fails one request in a hundred. */
+/**
+ * Minimum sample size. Fewer responses cannot detect a version that fails one request in a hundred.
+ */
 export const ANSWERS_MIN = 500;
-/** The baseline is stored in the service's settings, which every subscriber receives. */
+/**
+ * Maximum number of identities in a baseline. It is stored in the service's settings, which every
+ * subscriber receives.
+ */
 const BASELINE_IDENTITIES_MAX = 64;
-/** The requests from which an identity's own results can show that it differs from the others. */
+/**
+ * Minimum number of requests before an identity's own results can show that it differs from the
+ * others.
+ */
 const OWN_REQUESTS_MIN = 5;
-/** A failure rate up to this multiple of the old one is tolerated, however certain it is. */
+/**
+ * A failure rate up to this multiple of the old one is tolerated, however statistically significant
+ * it is.
+ */
 const FAILURE_RATIO_MAX = 1.5;
-/** Two standard deviations, squared. */
+/** The deviance at which a difference is suspicious: two standard deviations, squared. */
 export const SUSPECT_DEVIANCE = 2 ** 2;
 /**
- * 4.5 standard deviations, squared. A version is evaluated every second, and each evaluation can be
- * wrong: with 4, up to 20 of 5000 correct versions would be rolled back.
+ * The deviance at which a difference counts as proven: 4.5 standard deviations, squared. A version
+ * is evaluated every second, and each evaluation can be a false positive. With 4 standard
+ * deviations, up to 20 of 5000 healthy versions would be rolled back.
  */
 export const PROVEN_DEVIANCE = 4.5 ** 2;
 
@@ -57,7 +69,10 @@ export function initialBaseline(
   return updateBaseline({ shared, byIdentity: [], identities }, reports, identities);
 }
 
-/** Returns the baseline of the next step. It retains the identities that differ most. */
+/**
+ * Returns the baseline for the next step. It retains the identities that differ most from the
+ * shared results.
+ */
 export function updateBaseline(
   usual: Baseline,
   reports: readonly OldReport[],
@@ -85,8 +100,9 @@ export function updateBaseline(
 }
 
 /**
- * Adds the earlier results unless the old version has changed since. The last step has no other
- * reference, so one small sample that was lucky would block it forever.
+ * Adds the earlier results to the current ones, unless the old version's behavior has changed. The
+ * last step has no other reference, so a single small, unusually good sample would otherwise block
+ * it forever.
  */
 function accumulate(current: CallSummary, earlier: CallSummary): CallSummary {
   if (current === earlier || earlier.requests === 0) return current;
@@ -113,7 +129,7 @@ function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary 
  */
 export function sharedResults(olds: readonly CallSummary[], usual: Baseline): CallSummary {
   const active = olds.filter(({ requests }) => requests > 0);
-  // At 100 % only a forged report has requests to the old version.
+  // At 100% rollout, only a forged report contains requests to the old version.
   if (active.length < Math.min(olds.length, 3)) return usual.shared;
   if (active.length <= 1) return preferCurrent(active[0] ?? NO_RESULTS, usual.shared);
   const cap = secondLargest(active.map(({ requests }) => requests));
@@ -141,10 +157,10 @@ export function sharedResults(olds: readonly CallSummary[], usual: Baseline): Ca
 
 /** The values that one identity's requests to the new version are compared with. */
 export interface Reference {
-  /** The source of the failure rate, and the size of the sample. */
+  /** The counts that provide the reference failure rate and sample size. */
   readonly counts: CallCounts;
   readonly clientErrorShare: number;
-  /** Undefined if no request to the old version is known. */
+  /** The reference median latency. Undefined if no request to the old version is known. */
   readonly medianMs: number | undefined;
 }
 
@@ -156,7 +172,7 @@ export function referenceFor(
   const candidates = current.requests >= ANSWERS_MIN ? [current] : [current, earlier ?? NO_RESULTS];
   const own = candidates.filter(({ requests }) => requests >= OWN_REQUESTS_MIN);
   const main = own.find(({ requests }) => requests >= ANSWERS_MIN) ?? shared;
-  // A small sample of the identity's own can only make the comparison more lenient.
+  // An identity's own small sample can only make the comparison more lenient.
   const known = [main, ...own].filter(({ requests }) => requests > 0);
   return {
     counts: own.find((each) => failsMore(each, main)) ?? main,
@@ -182,8 +198,9 @@ function failsMore(a: CallCounts, b: CallCounts): boolean {
 }
 
 /**
- * The evidence that `fresh` fails more often than `old`; 0 within the tolerated ratio. An old
- * version without a known failure is assumed to have succeeded at least `ANSWERS_MIN` times.
+ * Returns the evidence that `newCounts` has a higher failure rate than `old`, or 0 within the
+ * tolerated ratio. An old version without a known failure is assumed to have succeeded at least
+ * `RESPONSES_MIN` times.
  */
 export function failureDeviance(fresh: CallCounts, old: CallCounts): number {
   const { failures } = old;
@@ -223,10 +240,13 @@ export function encodeBaseline({ identities, shared, byIdentity }: Baseline): st
   return [identities, encode(shared), ...entries].join(' ');
 }
 
-/** A reporter can claim any latency. A value that the field rejects would stop the leader. */
+/**
+ * The largest number that fits the baseline field. A reporter can claim any latency, and a value
+ * that fails validation would stop the command that drives the rollout.
+ */
 const FIELD_NUMBER_MAX = 10 ** 15 - 1;
 
-/** Decodes a value that has passed `fieldProblem`. */
+/** Decodes a `rollout.baseline` value that has passed settings validation. */
 export function decodeBaseline(text: string): Baseline {
   const decode = (summary: string): CallSummary => {
     const [requests = 0, failures = 0, clientErrors = 0, us = 0] = summary.split('/').map(Number);

@@ -1,8 +1,9 @@
 /**
- * Decides from the callers' reports whether the new version of a service is worse than the old one.
- * Weak evidence blocks a promotion, and strong evidence rolls back. Invariants: no report outweighs
- * another identity's evidence against a promotion, and with three or more identities a rollback
- * holds without the reports of any one of them. docs/guides/rollouts.md states the rules. Pure.
+ * Canary analysis: decides from the callers' reports whether the new version of a service is worse
+ * than the old one. Weak evidence blocks a promotion, and strong evidence triggers a rollback.
+ * Invariants: no report can outweigh another identity's evidence against a promotion, and with
+ * three or more identities a rollback must hold without the reports of any single one. The rules
+ * are in docs/guides/rollouts.md. Pure.
  */
 import { boundMs, type CallTimesRow } from '../lib/latency-histogram.js';
 import type { Fared, SplitReport } from '../model/call-stats.js';
@@ -29,19 +30,31 @@ export const DEFAULT_LIMITS: RolloutLimits = {
   clientErrorPoints: 20,
 };
 
-/** Fewer bad responses block nothing: the caller that saw them may never call again. */
+/**
+ * Minimum number of bad responses that can block a promotion. The caller that saw fewer may never
+ * call again to clear the suspicion.
+ */
 const SUSPECT_COUNT_MIN = 3;
 const PROVEN_FAILURES_MIN = 5;
-/** Below `PROVEN_FAILURES_MIN`, failures block only from this rate on, or they would forever. */
+/**
+ * Fewer than `PROVEN_FAILURES_MIN` failures block a promotion only at this rate or above. Otherwise
+ * they would block it forever.
+ */
 const FEW_FAILURES_RATE_MIN = 0.01;
-/** Latency and 4xx need this many responses and the warm-up, so that a cold start can pass. */
+/**
+ * Minimum number of responses before latency or 4xx can trigger a rollback. The warm-up must also
+ * be over, so that a cold start does not count.
+ */
 const PROVEN_RESPONSES_MIN = 300;
-/** The warm-up of a step is its duration, within these bounds. */
+/** The warm-up period of a step is the step's duration, clamped to these bounds. */
 const WARM_UP_MS_MIN = 30_000;
 const WARM_UP_MS_MAX = 120_000;
-/** Each step starts without reports. Until now, the first to report is not the only identity. */
+/**
+ * The time within which all identities are expected to report in a new step. Until then, the first
+ * reporter is not treated as the only identity.
+ */
 const ALL_REPORTED_MS = 2 * CALL_REPORT_MS;
-/** From this many identities on, none decides alone. */
+/** With at least this many identities, no single identity can trigger a rollback. */
 const MANY_IDENTITIES = 3;
 
 export type Verdict = 'healthy' | 'failing' | 'undecided';
@@ -51,19 +64,22 @@ export type Metric = (typeof METRICS)[number];
 
 export interface Evaluation {
   readonly verdict: Verdict;
-  /** The metrics in which the new version is worse; proven if the verdict is `failing`. */
+  /**
+   * The metrics in which the new version is worse. They are statistically significant if the
+   * verdict is `failing`.
+   */
   readonly worse: readonly Metric[];
-  /** The identities that report or are still expected to. */
+  /** The number of identities that have reported or are still expected to. */
   readonly identities: number;
-  /** The identities whose own reports show a worse version. */
+  /** The number of identities whose own reports show that the new version is worse. */
   readonly objecting: number;
-  /** The responses of the new version that count towards `ANSWERS_MIN`. */
+  /** The number of responses of the new version that count towards the minimum sample size. */
   readonly responses: number;
 }
 
 type Terms = Pick<Rollout, 'baseline' | 'limits' | 'everyMs'>;
 
-/** Evaluates the reports of a step that has been in force for `forMs`. */
+/** Evaluates the reports of a rollout step that has been in force for `elapsedMs`. */
 export function judge(reports: readonly SplitReport[], terms: Terms, forMs: number): Evaluation {
   const identities = Math.max(
     reports.length,
@@ -101,14 +117,20 @@ export function judge(reports: readonly SplitReport[], terms: Terms, forMs: numb
   return { verdict, worse, identities, objecting: objections.length, responses };
 }
 
-/** Among many identities, the largest counts for no more than all others together. */
+/**
+ * Counts the responses of the new version. With many identities, the largest counts for no more
+ * than all others together.
+ */
 function countResponses(samples: readonly Sample[], isMany: boolean): number {
   const counts = samples.map(({ requests }) => requests);
   const total = sum(counts);
   return isMany ? Math.min(total, 2 * (total - Math.max(0, ...counts))) : total;
 }
 
-/** Requests to the new version, beside what the reference predicts. All fields are additive. */
+/**
+ * Observed results of the new version, next to the values that the reference predicts. All fields
+ * are additive.
+ */
 interface Sample {
   readonly requests: number;
   readonly failures: number;
@@ -116,11 +138,20 @@ interface Sample {
   readonly clientErrors: number;
   /** The number of 4xx responses at which the limit is reached. */
   readonly clientErrorLimit: number;
-  /** See `movedClientErrors`. */
+  /**
+   * The 4xx responses that are explained by users moving from the old version (see
+   * `movedClientErrors`).
+   */
   readonly movedClientErrors: number;
-  /** Requests at or above the latency limit. The median is there if they are more than half. */
+  /**
+   * The number of requests at or above the latency limit. If they are more than half, the median
+   * has reached the limit.
+   */
   readonly slow: number;
-  /** The size of the reference, and this sample's part of it if others share it. */
+  /**
+   * The sample size of the reference. `referencePart` is this sample's portion of it if other
+   * samples share the reference.
+   */
   readonly referenceRequests: number;
   readonly referencePart: number;
 }
@@ -140,7 +171,8 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
     const { counts } = reference;
     const { requests, failures, clientErrors } = report.new;
     const points = limits.clientErrorPoints;
-    // With two identities, the user that moved may be the other one.
+    // With only two identities, the user that moved to the new version may belong to the other
+    // identity.
     const sources = isMany ? [moved[i]!] : moved;
     const certain = sum(sources.map((each) => each.certain));
     const possible = sum(sources.map((each) => each.possible));
@@ -164,10 +196,11 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
 }
 
 /**
- * The 4xx responses that the old version has lost since the baseline. A user stays with one
- * version, so one who gets only 404s can account for most requests of a small share. Those
- * responses have moved, and are no proof against the new version. `possible` includes what sampling
- * error can hide; it explains at most half of the requests, so a version with only 404s is proven.
+ * Estimates how many 4xx responses moved from the old version to the new one since the baseline. A
+ * user sticks to one version, so a user who gets only 404s can account for most requests of a small
+ * traffic share. Such responses are not evidence against the new version. `possible` includes what
+ * sampling error can hide. It explains at most half of the requests, so a version that returns only
+ * 404s is still detected.
  */
 function movedClientErrors(old: CallSummary, before: CallSummary) {
   const share = clientErrorShare(before);
@@ -185,7 +218,10 @@ function countSlow({ times }: Fared, { medianMs }: Reference, limits: RolloutLim
   return limitMs === 0 ? 0 : countFrom(times, limitMs);
 }
 
-/** Takes each request at the latency that `quantileMs` would return for it. */
+/**
+ * Counts the requests with at least the given latency, using the value that `quantileMs` would
+ * return for each histogram bucket.
+ */
 function countFrom({ steps, maxUs }: CallTimesRow, limitMs: number): number {
   let count = 0;
   for (let i = 0; i < steps.length; i += 2) {
@@ -197,8 +233,9 @@ function countFrom({ steps, maxUs }: CallTimesRow, limitMs: number): number {
 }
 
 /**
- * Pools the samples, for identities with too few requests to show anything alone. Among many
- * identities there is one pool without each of them, and none outweighs the second largest.
+ * Pools the samples, because an identity may have too few requests to show anything alone. With
+ * many identities, there is one leave-one-out pool per identity, and no identity weighs more than
+ * the second largest.
  */
 function poolsOf(samples: readonly Sample[], isMany: boolean): readonly Sample[] {
   if (samples.length < 2) return [];
@@ -222,7 +259,7 @@ const EMPTY: Sample = {
 };
 
 function add(pool: Sample, sample: Sample, weight: number): Sample {
-  // Rounds off what a subtraction leaves of a fraction.
+  // Round away the floating-point residue that a subtraction leaves.
   const field = (name: keyof Sample): number =>
     Math.round((pool[name] + weight * sample[name]) * 1e6) / 1e6;
   const referencePart = field('referencePart');
@@ -270,7 +307,10 @@ function failureEvidence(sample: Sample): number {
   return failureDeviance(sample, { requests: referenceRequests, failures });
 }
 
-/** The evidence that `count` exceeds `limit`, which is only as certain as the reference. */
+/**
+ * Returns the statistical evidence that `count` exceeds `limit`, allowing for the sampling error of
+ * the reference.
+ */
 function excess({ requests, referenceRequests }: Sample, count: number, limit: number): number {
   if (count <= limit) return 0;
   const size = Math.max(referenceRequests, ANSWERS_MIN);

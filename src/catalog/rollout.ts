@@ -1,8 +1,9 @@
 /**
- * The state machine of a rollout: its steps, and the next write that follows from a verdict. The
- * state is stored in the service's settings with the split that it sets, so any leader can continue
- * from there. A split that is set by hand ends it. Pure. Invariant: a share grows only after enough
- * good responses under the previous share or, where no caller reports, a successful verification.
+ * The state machine of a progressive rollout: its steps, and the write that follows from each
+ * verdict. The state is stored in the service's settings together with the traffic split, so any
+ * process can resume driving the rollout. Setting a split manually ends it. Pure. Invariant: the
+ * traffic share grows only after enough good responses at the previous share or, if no caller
+ * reports, after a successful verification.
  */
 import { fieldProblem, OFF, ON, ROLLOUT } from '../codec/balancing-fields.js';
 import type { SplitReport } from '../model/call-stats.js';
@@ -80,19 +81,19 @@ export function returned(rollout: Rollout, reason: string, now: number): Rollout
 export type Verification = 'passed' | { readonly failure: string };
 
 interface Step {
-  /** The reports under the current share. */
+  /** The callers' reports for the current traffic share. */
   readonly reports: readonly SplitReport[];
-  /** How long the current share has been in force. */
+  /** How long the current traffic share has been in force. */
   readonly forMs: number;
 }
 
 interface Seen extends Step {
   readonly now: number;
-  /** Undefined until the command has finished for this step. */
+  /** The result of the `--verify` command. Undefined until it has finished for this step. */
   readonly verification?: Verification | undefined;
 }
 
-/** Returns the state to write, or undefined if the rollout stays where it is. */
+/** Returns the next rollout state to write, or undefined if nothing changes. */
 export function nextOf(rollout: Rollout, seen: Seen): Rollout | undefined {
   const { split, state, steps, everyMs, requiresVerify } = rollout;
   const { reports, forMs, now, verification } = seen;
@@ -116,11 +117,14 @@ function reportsAllow({ requiresVerify }: Rollout, { verdict, identities }: Eval
 export interface StepStatus extends Evaluation {
   readonly old: CallSummary;
   readonly new: CallSummary;
-  /** What the promotion waits for, as sentences. */
+  /** The conditions that block the promotion, as sentences. */
   readonly blockers: readonly string[];
 }
 
-/** Evaluates the current step for display. Only the leader knows the result of `--verify`. */
+/**
+ * Evaluates the current step for display. Only the process that drives the rollout knows the result
+ * of `--verify`.
+ */
 export function stepStatus(
   rollout: Rollout,
   { reports, forMs, hasInstances }: Step & { readonly hasInstances: boolean },
@@ -135,7 +139,7 @@ export function stepStatus(
   return { ...evaluation, ...totalsOf(reports), blockers: isOver(rollout) ? [] : blockers };
 }
 
-/** The lines of `rollout status` and of the web UI. */
+/** Formats a step's status as the lines that `rollout status` and the web UI display. */
 export function describeStep(status: StepStatus): readonly string[] {
   return [
     `new version: ${describeResults(status.new)}`,
@@ -180,7 +184,7 @@ function describeRollback(
   return `it ${describeWorse(worse)}: ${describeResults(totals.new)}; ${old}`;
 }
 
-/** "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
+/** Formats call results, such as "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
 function describeResults({ requests, failures, clientErrors, medianMs }: CallSummary): string {
   if (requests === 0) return 'no calls';
   const rounded = (value: number) =>

@@ -16,15 +16,21 @@ import { isInShare, type Side, sideOf, splitOf } from './split.js';
 const PERCENT = 100;
 /** The largest weight of an SRV record. */
 export const WEIGHT_MAX = 65_535;
-/** Instances from a backup receive traffic until this percentage has registered again. */
+/**
+ * Instances restored from a backup receive traffic until this percentage of the instances has
+ * registered again.
+ */
 const RESTORED_UNTIL_PERCENT = 50;
-/** Filters whose results are cached for one revision of a service. */
+/** Maximum number of filters whose results are cached per revision of a service. */
 export const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
 export interface Routable
   extends Pick<Instance, 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
-  /** How many equivalent instances it stands for; default 1. Only with `maxWeight: 'none'`. */
+  /**
+   * The number of equivalent instances that this entry represents; default 1. Only valid with
+   * `maxWeight: 'none'`.
+   */
   readonly multiplicity?: number;
 }
 
@@ -34,9 +40,12 @@ export interface Route<T> {
    * either all have a positive weight or all have weight 0, which means equal shares.
    */
   readonly endpoints: readonly T[];
-  /** The same instances by side. Set only while both sides of a split receive traffic. */
+  /**
+   * The endpoints grouped by old and new version. Set only while both sides of a split receive
+   * traffic.
+   */
   readonly sides?: Readonly<Record<Side, readonly T[]>>;
-  /** The side that a split at 0 % or 100 % keeps from receiving traffic. */
+  /** The side that receives no traffic because the split is at 0% or 100%. */
   readonly idle?: Side;
 }
 
@@ -67,8 +76,8 @@ export function route<T extends Routable>(instances: readonly T[], split?: Split
 }
 
 /**
- * Whether `route` can select the instance under some filter. A client keeps connections and health
- * records for these.
+ * Returns whether `route` can select the instance under some filter. A client keeps connections and
+ * health records for such instances.
  */
 export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
   return state === 'UP';
@@ -94,7 +103,10 @@ function hasWeight({ weight }: Routable): boolean {
   return weight > 0;
 }
 
-/** The endpoints for one user: under a split, those of the side that `key` is assigned to. */
+/**
+ * Returns the endpoints for one user. Under a split, these are the endpoints of the side that `key`
+ * is assigned to.
+ */
 export function endpointsForKey<T extends Routable>(
   instances: readonly T[],
   split: Split | undefined,
@@ -106,11 +118,12 @@ export function endpointsForKey<T extends Routable>(
 
 export interface WeightFormat {
   /**
-   * The largest weight that a split may produce; default 65,535. `'none'`: the protocol carries no
-   * weights, so the new version is left out until its share reaches its fraction of the endpoints.
+   * The largest weight that a split may produce; default 65,535. Use `'none'` if the protocol
+   * carries no weights: the new version is then left out until its traffic share reaches its
+   * fraction of the endpoints.
    */
   readonly maxWeight?: number | 'none';
-  /** Lists the side of a split that receives no traffic too, with weight 0. */
+  /** If true, also lists the side of a split that receives no traffic, with weight 0. */
   readonly includeIdle?: boolean;
 }
 
@@ -146,14 +159,16 @@ export function effectiveInstances<T extends Routable>(
 }
 
 /**
- * Whether an instance can make `effectiveInstances` differ from its input without a split. A list
- * that has none can be passed on change by change.
+ * Returns whether this instance can make `effectiveInstances` differ from its input even without a
+ * split. Changes to a list without such instances can be forwarded unmodified.
  */
 export function needsRouting({ weight, restored }: Routable): boolean {
   return weight === 0 || restored === true;
 }
 
-/** Whether an element of `effectiveInstances` is an endpoint. It may be a suspect. */
+/**
+ * Returns whether an instance from `effectiveInstances` receives traffic. A served suspect does.
+ */
 export function receivesTraffic({ state, weight }: Pick<Instance, 'state' | 'weight'>): boolean {
   return state === 'UP' && weight > 0;
 }
@@ -174,7 +189,10 @@ function unweightedIdleSide(sides: Sides<Routable>, { weight }: Split): Side | u
   return weight / PERCENT >= fraction ? undefined : 'new';
 }
 
-/** Integer weights from 1 to `maxWeight` that give each side its share. */
+/**
+ * Returns a function that assigns integer weights from 1 to `maxWeight`, so that each side of the
+ * split gets its traffic share.
+ */
 function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeight: number) {
   const scale = (side: readonly T[], percent: number) => {
     let [sum, largest] = [0, 0];

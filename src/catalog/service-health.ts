@@ -1,17 +1,23 @@
 /**
- * The one definition of a service's health. A member evaluates it; the UI, the CLI and the metrics
- * behind the alerts only display the result. It describes the present: how long a condition must
- * last before somebody is alerted is up to the alerting rules.
+ * The single definition of a service's health. A member evaluates it; the UI, the CLI and the alert
+ * metrics only display the result. It describes the current state only: the alerting rules decide
+ * how long a condition must last before an alert fires.
  */
 import { HEALTH_REASONS, type HealthReason, type ServiceHealth } from '../model/service-health.js';
 
 /** How long a departure affects the health of its service. */
 export const DEPARTURE_WINDOW_MS = 15 * 60_000;
-/** Calls are failing when more than this share of them fails. */
+/** A service's calls count as failing when more than this fraction of them fail. */
 const FAILING_SHARE = 0.05;
-/** Below this rate, a handful of failures would exceed the share. */
+/**
+ * Minimum call rate for evaluating failures. Below it, a handful of failures would exceed the
+ * threshold.
+ */
 const FAILING_CALLS_PER_SECOND_MIN = 0.5;
-/** Without an expected count, one or two failures are not "most" of a service. */
+/**
+ * Minimum number of failed instances for `most_missing` if no expected count is set. One or two
+ * failures are not "most" of a service.
+ */
 const MOST_MISSING_MIN = 3;
 
 export interface CallWindow {
@@ -21,14 +27,14 @@ export interface CallWindow {
 }
 
 export interface HealthInput {
-  /** Suspects are not counted here. */
+  /** The number of UP instances, excluding suspects. */
   readonly up: number;
   readonly starting: number;
   readonly draining: number;
   readonly down: number;
-  /** The suspects that are being served. */
+  /** The number of suspects that are being served. */
   readonly suspect: number;
-  /** 0: not set. */
+  /** The expected number of UP instances, or 0 if not set. */
   readonly expected: number;
   /** Instances that timed out or disconnected within the departure window and were not replaced. */
   readonly lost: number;
@@ -38,7 +44,7 @@ export interface HealthInput {
 }
 
 export function evaluateHealth(input: HealthInput): ServiceHealth {
-  // An expected count says how many instances are needed, so the history is irrelevant.
+  // An expected count says how many instances are needed, so past losses are irrelevant.
   const lost = input.expected > 0 ? 0 : input.lost;
   const reason = (input.up === 0 ? reasonWithNoneUp : reasonWithSomeUp)({ ...input, lost });
   const { requests, failures } = input.calls;

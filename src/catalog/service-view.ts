@@ -1,7 +1,8 @@
 /**
- * A service as one reader sees it: pure. Watch events over the nodes of the catalog go in; joins, changes and
- * leaves come out, and the list in the order of joining. Invariant: the list is always that of one revision, and
- * applying what came out to the list before gives the list after.
+ * A materialized view of one service for one subscriber. It consumes watch events for catalog nodes
+ * and produces joins, changes and leaves, plus the instance list in registration order. Pure.
+ * Invariant: the list always corresponds to one revision, and applying the emitted changes to the
+ * previous list yields the new list.
  */
 import { decodeInstance, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/settings.js';
@@ -14,7 +15,7 @@ import { changeOf, type RollChange } from './changes.js';
 import { clusterOf } from './epoch-compare.js';
 import { instancesOf, passes } from './filter.js';
 
-/** The whole at one revision; `history`: whose that is. */
+/** The revision of a full snapshot, and the token of the cluster epoch that it belongs to. */
 export interface Whole {
   readonly revision: number;
   readonly clusterEpoch?: string | undefined;
@@ -24,11 +25,11 @@ interface Read extends Whole {
   readonly instances: readonly Instance[];
 }
 
-/** What happened to a node. */
+/** A watch event for one node. */
 export interface NodeChange {
   readonly type: EventType;
   readonly path: string;
-  /** After the change; a deleted one as it was before. */
+  /** The node after the change. For a deleted node, its last state. */
   readonly node: TreeNode;
   readonly cause: Cause;
 }
@@ -43,7 +44,9 @@ export class RollView {
     this.#filter = filter;
   }
 
-  /** In the order of joining; a new array after each change, never altered. */
+  /**
+   * The instances in registration order. The array is immutable and is replaced after each change.
+   */
   get instances(): readonly Instance[] {
     return this.#list.instances;
   }
@@ -56,14 +59,14 @@ export class RollView {
     return this.#history;
   }
 
-  /** Everything up to this revision is in the view. */
+  /** Records that the view contains all changes up to this revision. */
   confirm(revision: number): void {
     this.#revision = Math.max(this.#revision, revision);
   }
 
   /**
-   * Replaces the view; returns how it differs, by rising revision. A view that was read is newer than what a
-   * watch of the same history may yet have to tell.
+   * Replaces the view with a snapshot and returns the differences in revision order. An older
+   * snapshot of the same cluster epoch is ignored, because a direct read can be ahead of the watch.
    */
   replace(whole: Whole & { readonly nodes: readonly TreeNode[] }): RollChange[] {
     const { revision, clusterEpoch = '' } = whole;
@@ -81,7 +84,7 @@ export class RollView {
     return differences(before, this.#list, revision);
   }
 
-  /** The changes of one revision, unless they are in the view already. */
+  /** Applies the changes of one revision, unless the view already contains them. */
   apply(changes: readonly NodeChange[], revision: number): RollChange[] {
     if (revision <= this.#revision) return [];
     const seen: RollChange[] = [];
@@ -129,7 +132,10 @@ function differences(before: RollList, after: RollList, revision: number): RollC
   return changes.sort(byRevision);
 }
 
-/** Under one id, the stay that ended comes before the one that followed it. */
+/**
+ * Orders changes by revision. Within one revision, leaves come first, so that an id's old
+ * registration ends before its new one starts.
+ */
 function byRevision(a: RollChange, b: RollChange): number {
   return a.revision - b.revision || rank(a) - rank(b);
 }
@@ -139,8 +145,8 @@ function rank({ type }: RollChange): number {
 }
 
 /**
- * What the nodes of one service say, as a watch of them tells it: who is on the roll, and the service's settings. How far
- * that can be trusted is decided elsewhere.
+ * The instances and settings of one service, maintained from a watch on its nodes. Whether the data
+ * is fresh is decided elsewhere.
  */
 export class ServiceNodes {
   readonly path: string;
@@ -152,12 +158,15 @@ export class ServiceNodes {
     this.roll = new RollView(filter);
   }
 
-  /** Another object after each change of the service's own node. */
+  /** The service's settings. The object is replaced after each change to the service's node. */
   get settings(): SettingsView {
     return this.#settings;
   }
 
-  /** True when there is nobody, not even instances that the filter leaves out. */
+  /**
+   * Replaces the contents with a snapshot. Returns true if the service has no instances at all,
+   * including those that the filter excludes.
+   */
   replace(whole: Whole & { readonly nodes: readonly TreeNode[] }): boolean {
     const instances = whole.nodes.filter(({ path }) => this.#isInstance(path));
     const service = whole.nodes.find(({ path }) => path === this.path);
@@ -166,7 +175,7 @@ export class ServiceNodes {
     return instances.length === 0 && !service?.stat.childCount;
   }
 
-  /** The same of instances that were read from their nodes before, a few at a time. */
+  /** Replaces the contents with instances that were already decoded from their nodes in batches. */
   replaceWith(whole: Read & { readonly service: TreeNode | undefined }): void {
     this.#settings = settingsOf(whole.service);
     this.roll.replaceWith(whole);
@@ -179,19 +188,24 @@ export class ServiceNodes {
     return this.roll.apply(ofInstances, revision);
   }
 
-  /** What stands below an instance says nothing here. */
+  /**
+   * Returns whether the path is a direct child of the service. Nodes below an instance are ignored.
+   */
   #isInstance(path: string): boolean {
     return parentPath(path) === this.path;
   }
 }
 
 /**
- * The instances of a service by their ids, and in the order of joining. Invariant: a list that was handed out is
- * never altered, and the next one is the same array unless something has changed.
+ * The instances of a service, indexed by id and listed in registration order. Invariant: a returned
+ * array is never modified, and the same array is returned until something changes.
  */
 export class RollList {
   #byId: Map<string, Instance>;
-  /** The one that joined last, while the map is in the order of joining: as it nearly always is. */
+  /**
+   * The most recently registered instance. It is valid while the map is in registration order,
+   * which is almost always.
+   */
   #newest: Instance | undefined;
   #isInOrder = false;
   #list: readonly Instance[] | undefined;
@@ -200,7 +214,7 @@ export class RollList {
     this.#byId = new Map(instances.map((instance) => [instance.id, instance]));
   }
 
-  /** In the order of joining. */
+  /** The instances in registration order. */
   get instances(): readonly Instance[] {
     this.#list ??= this.#isInOrder ? [...this.#byId.values()] : this.#sorted();
     return this.#list;
@@ -210,7 +224,10 @@ export class RollList {
     return this.#byId.get(id);
   }
 
-  /** Who stays keeps its place in the map; a newcomer is last there, which is where it belongs. */
+  /**
+   * Adds or updates an instance. An update keeps its position in the map, and a new instance is
+   * appended, which is normally its sorted position.
+   */
   set(instance: Instance): void {
     const before = this.#byId.get(instance.id);
     this.#byId.set(instance.id, instance);
@@ -234,7 +251,10 @@ export class RollList {
   }
 }
 
-/** The same stay on the roll, not one that left and came back under its id. */
+/**
+ * Returns whether both are the same registration, as opposed to an instance that deregistered and
+ * registered again under the same id.
+ */
 function isSameStay(a: Instance, b: Instance | undefined): boolean {
   return b !== undefined && byCreation(a, b) === 0 && a.cluster === b.cluster;
 }
@@ -245,15 +265,15 @@ function isBefore(a: Instance, b: Instance | undefined): boolean {
 
 export interface SettingsView extends ServiceSettings {
   readonly version: number;
-  /** Of the last change; 0: they were never set. */
+  /** The revision at which the settings last changed, or 0 if they were never set. */
   readonly revision: number;
 }
 
 export const SILENT: SettingsView = { ...NO_SETTINGS, version: 0, revision: 0 };
 
 /**
- * What a service says to its callers, as its own node holds it. A node that is not there, or that holds nothing
- * that can be read, says nothing.
+ * Decodes a service's settings from its node. A missing node or malformed data yields empty
+ * settings.
  */
 export function settingsOf(node: TreeNode | undefined): SettingsView {
   if (node === undefined) return SILENT;

@@ -1,7 +1,8 @@
 /**
- * What of a watch over services concerns readers with a filter, worked out once for all who have the same. Nothing
- * is kept of any reader, so a watch may lag, start again or go on elsewhere. The reader decides: an instance that
- * changes comes to it whether it passes or not, because it may have passed before. Of others it need not know.
+ * Server-side filtering of service watches, computed once for all subscribers with the same filter.
+ * It keeps no per-subscriber state, so a watch can lag, restart or resume on another member. The
+ * subscriber applies the final filter: a changed instance is always delivered, because it may have
+ * matched before. Only instances that are created or deleted without matching are dropped.
  */
 import { decodeInstance, SERVICES_ROOT } from '../codec/instance.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
@@ -10,7 +11,7 @@ import type { TreeNode } from '../model/node.js';
 import { parentPath } from '../model/path.js';
 import { filterText, passes } from './filter.js';
 
-/** What is left of a batch, by the text of the filter. */
+/** Cache of each batch's filtered version, by filter key. */
 const sifted = new WeakMap<EventBatch, Map<string, EventBatch | undefined>>();
 
 export class RollSieve {
@@ -26,7 +27,10 @@ export class RollSieve {
     return nodes.filter((node) => mayShow(node, this.#filter));
   }
 
-  /** The same batch when all of it concerns the reader, undefined when nothing does. */
+  /**
+   * Filters a batch. Returns the same object if all its events are relevant, and undefined if none
+   * is.
+   */
   events(batch: EventBatch): EventBatch | undefined {
     const known = sifted.get(batch) ?? new Map<string, EventBatch | undefined>();
     sifted.set(batch, known);
@@ -43,13 +47,16 @@ export class RollSieve {
   #concerns(event: TreeEvent): boolean {
     if (event.type === 'created') return mayShow(event, this.#filter);
     if (event.type !== 'deleted') return true;
-    // An operator who takes it off changes its state as well: the reader has not heard of that.
+    // Ignore the state filter for deletions. An operator's deregistration also changes the state,
+    // and the subscriber has not seen that change.
     const { zone, tags } = this.#filter;
     return mayShow(event, { zone, tags });
   }
 }
 
-/** Nodes that are not the place of an instance are always shown. */
+/**
+ * Returns whether a node matches the filter. Nodes that are not at an instance path always match.
+ */
 function mayShow(node: TreeNode, filter: InstanceFilter): boolean {
   const service = parentPath(node.path);
   if (service === undefined || parentPath(service) !== SERVICES_ROOT) return true;

@@ -1,4 +1,6 @@
-/** A snapshot of a service in the making: parts as they come, and what changes between them. */
+/**
+ * Assembles a service snapshot from its chunks, merging in the changes that arrive between them.
+ */
 import type { EventBatch } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
 import { nodesByCreation, type TreeNode } from '../model/node.js';
@@ -7,25 +9,28 @@ import { parentPath } from '../model/path.js';
 interface Marks {
   readonly revision: Revision;
   readonly resync: boolean;
-  /** Marked because the subscriber came from another history. */
+  /** True if the snapshot is a resync because the subscriber came from another cluster epoch. */
   readonly isForeign: boolean;
 }
 
 export interface SnapshotPart extends Marks {
   readonly nodes: readonly TreeNode[];
-  /** The last one. */
+  /** True for the last chunk of the snapshot. */
   readonly complete: boolean;
 }
 
-/** All of a service, or of all services, at one revision. */
+/** A complete snapshot of one service, or of all services, at one revision. */
 export interface ServiceSnapshot extends Marks {
-  /** In the order of joining. */
+  /** The instance nodes in registration order. */
   readonly instances: readonly TreeNode[];
-  /** Of the node that was asked for: that of a service holds the settings. */
+  /** The watched node. For a single service, it holds the service's settings. */
   readonly service: TreeNode | undefined;
-  /** Of all services: their own nodes. */
+  /** The service nodes, in a snapshot of all services. */
   readonly services: readonly TreeNode[];
-  /** When somebody came or left last, at that node or at one between it and the instances, or such a one was changed. */
+  /**
+   * The latest revision at which a child of the watched node or of a service below it was created
+   * or deleted, or at which such a service node changed.
+   */
   readonly childrenRevision: number;
 }
 
@@ -34,7 +39,7 @@ export class RollSnapshot {
   readonly #depth: 1 | 2;
   readonly #nodes = new Map<string, TreeNode>();
 
-  /** `depth`: how far below that node instances stand. */
+  /** `depth` is the number of levels between the node at `path` and its instances. */
   constructor(path: string, depth: 1 | 2 = 1) {
     this.#path = path;
     this.#depth = depth;
@@ -44,7 +49,7 @@ export class RollSnapshot {
     return this.#nodes.size;
   }
 
-  /** The whole, when this was the last part. */
+  /** Adds a chunk. Returns the complete snapshot if it was the last one. */
   add({ nodes, complete, revision, resync, isForeign }: SnapshotPart): ServiceSnapshot | undefined {
     for (const node of nodes) this.#nodes.set(node.path, node);
     if (!complete) return undefined;

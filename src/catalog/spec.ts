@@ -1,4 +1,7 @@
-/** What a server says of itself when it registers: what it leaves out is filled in, its name among it, what nobody could use is refused. */
+/**
+ * Registration specs: fills in defaults, generates candidate instance ids, and rejects values that
+ * callers could not use.
+ */
 import { placeProblem } from '../codec/instance-address.js';
 import { isPort, PORT_MAX } from '../lib/net/address.js';
 import {
@@ -9,12 +12,18 @@ import {
 } from '../model/instance.js';
 import { nameProblem } from '../model/path.js';
 
-/** Readers of the roll in many languages copy these into plain objects. */
+/**
+ * A forbidden port or tag name. Catalog readers in many languages copy these maps into plain
+ * objects.
+ */
 const UNUSABLE = '__proto__';
 
 type Needed = 'service' | 'id' | 'address' | 'port';
 
-/** Other properties are ignored. */
+/**
+ * A registration spec in which only the service, id, address and port are required. Unknown
+ * properties are ignored.
+ */
 export type StatedSpec = Pick<InstanceSpec, Needed> & {
   readonly [K in Exclude<keyof InstanceSpec, Needed>]?: InstanceSpec[K] | undefined;
 };
@@ -36,13 +45,17 @@ export function specProblem(spec: InstanceSpec): string | undefined {
   return problem === undefined ? placeProblem(spec) : `service: ${problem}`;
 }
 
-/** The second is of the server's own place, so more are hardly ever tried. */
+/**
+ * The number of candidate ids. The second is derived from the server's own address and port, so
+ * later ones are rarely needed.
+ */
 const IDS = 5;
 
 /**
- * What a server is called that has not named itself. Machines share hostnames (clones, containers, `localhost`), so an id of our
- * choice that another server has is given up for the next. The order depends on the server alone: started again, it finds its place.
- * `host`: asked for first. `suffix`: tells it from others at the same address and port.
+ * Generates candidate ids for a server that has not set one. Machines can share hostnames (clones,
+ * containers, `localhost`), so if another server has a generated id, the next candidate is tried.
+ * The order depends only on the server, so it finds its own registration again after a restart.
+ * `host` yields the first candidate. `suffix` distinguishes servers with the same address and port.
  */
 export function chosenIds(
   { address, port }: Pick<InstanceSpec, 'address' | 'port'>,
@@ -50,12 +63,13 @@ export function chosenIds(
 ): readonly string[] {
   const place = `${address}-${port}${suffix}`;
   const ids = host === undefined ? [place] : [`${host}-${port}${suffix}`, place];
-  // Who holds an id that names another's place has moved since, or was called so by its owner.
+  // Numbered fallbacks, in case another instance holds the address-based id because it has since
+  // moved or was given that id explicitly.
   for (let number = 2; ids.length < IDS; number++) ids.push(`${place}-${number}`);
   return ids;
 }
 
-/** After the last comes the first again. */
+/** Returns the candidate id after this one, wrapping around to the first. */
 export function idAfter(id: string, ids: readonly string[]): string {
   return ids[(ids.indexOf(id) + 1) % ids.length]!;
 }

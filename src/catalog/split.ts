@@ -1,7 +1,9 @@
 /**
- * Which of two versions a user gets. It follows from the seed, the key and the weight alone: no caller remembers or draws anything,
- * and who is in the share stays there while it grows. Lists where only one of the versions has somebody who is UP are left as they are, so
- * whoever asks for a version by its tag gets it, and a split that was forgotten takes no service down. Pure.
+ * Sticky traffic splitting between two versions of a service. A user's version depends only on the
+ * seed, the user's key and the weight, so callers need no state or randomness, and a user on the
+ * new version stays there as its share grows. If only one version has UP instances, the list is
+ * left unchanged. A caller that selects a version by tag therefore gets it, and a forgotten split
+ * cannot take a service down. Pure.
  */
 import { fieldProblem, SPLIT } from '../codec/balancing-fields.js';
 import { hash32 } from '../lib/murmur3.js';
@@ -12,7 +14,7 @@ import type { Split } from '../model/split.js';
 const HASHES = 2 ** 32;
 const ALL = 100;
 
-/** What cannot be read is as if it was not set. */
+/** Parses the traffic split from a service's settings. A malformed split is treated as unset. */
 export function splitOf(settings?: Pick<ServiceSettings, 'fields'>): Split | undefined {
   const { fields } = settings ?? NO_SETTINGS;
   const [tag = '', weight = '', seed = ''] = SPLIT.map((name) => fields[name]);
@@ -30,12 +32,18 @@ export function isOfNew({ tags }: Pick<Instance, 'tags'>, { tag, value }: Split)
   return tags[tag] === value;
 }
 
-/** Another hash of the key than balancers have: by theirs the users of one version would all be at a few of its servers. */
+/**
+ * Returns whether a user key falls into the new version's share. It uses a different hash than the
+ * load balancers, because otherwise all users of one version would land on a few of its servers.
+ */
 export function isInShare({ seed, weight }: Split, key: string): boolean {
   return hash32(key, hash32(seed)) < (weight / ALL) * HASHES;
 }
 
-/** Tells a share from all that there were before: a call counts for the one under which it was made. */
+/**
+ * Returns a key that identifies the current stage of a split, so that each call is attributed to
+ * the stage in which it was made.
+ */
 export function stageOf({ seed, weight }: Split): string {
   return `${seed}/${weight}`;
 }

@@ -13,13 +13,13 @@ const PERCENT = 100;
 type Member = Pick<Instance, 'state' | 'tags' | 'suspect'>;
 
 export interface Suspect extends Pick<Instance, 'state' | 'tags'> {
-  /** When it timed out: milliseconds since 1970, by the leader's clock. */
+  /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
 }
 
 export interface SuspectPolicy {
   readonly split: Split | undefined;
-  /** The protection threshold in percent; 0: none. */
+  /** The protection threshold in percent, or 0 for none. */
   readonly minimumHealthy: number;
 }
 
@@ -57,7 +57,10 @@ export function selectSuspects<S extends Suspect>(
   return served.length > 0 || healthy[active] > 0 ? served : selectSide(idle);
 }
 
-/** Without a split, all count as `old`. Without a threshold, one for each side is enough. */
+/**
+ * Counts the healthy instances on each side of the split. Without a split, all count as `old`.
+ * Without a threshold, it stops after one per side.
+ */
 function countHealthy(instances: Iterable<Member>, { split, minimumHealthy }: SuspectPolicy) {
   const healthy: Record<Side, number> = { old: 0, new: 0 };
   for (const instance of instances) {
@@ -68,7 +71,10 @@ function countHealthy(instances: Iterable<Member>, { split, minimumHealthy }: Su
   return healthy;
 }
 
-/** The suspects that timed out within one window of at least `SUSPECT_BURST_MIN` timeouts. */
+/**
+ * Returns the suspects that are part of a burst: at least `SUSPECT_BURST_MIN` timeouts within one
+ * window.
+ */
 function inBursts<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
   const sorted = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
   const found = new Set<S>();

@@ -1,6 +1,7 @@
 /**
- * The cluster as one of its members knows it: whom that one hears, and what each says to it of itself, so that it is enough to
- * reach one. What is reached from here stands beside it, and decides nothing: our own way to a member may be the one that is cut.
+ * Reads the cluster's status through one member, which forwards the requests to the others, so that
+ * reaching one member is enough. Direct reachability from this machine is reported too, but decides
+ * nothing, because the local network may be the broken part.
  */
 import type * as api from '../client/index.js';
 import { mergePast, tellStayed } from '../format/cluster-events.js';
@@ -15,9 +16,9 @@ import { isHealthy } from '../model/instance.js';
 import { compareHealth } from '../model/service-health.js';
 import { note } from './output.js';
 
-/** One that takes longer is not waited for. */
+/** The timeout for a direct request to a member. */
 const MEMBER_TIMEOUT_MS = 1_500;
-/** The member that is asked gives the other half of it. */
+/** The timeout for a forwarded request. The forwarding member gives half of it to the target. */
 const PASSED_TIMEOUT_MS = 2_000;
 
 export async function readPicture(
@@ -28,14 +29,16 @@ export async function readPicture(
   const known = await client.members(options);
   const rows = await Promise.all(known.map((member) => lookAt(client, member, first)));
   const own = rows.flatMap(({ view }) => view ?? []);
-  // One that is cut off knows nothing of the quorum on the other side. Of two the later leader counts.
+  // Prefer a member with a quorum, since a partitioned one does not know about it. Among several,
+  // the highest term wins.
   const [standing = first] = [first, ...own]
     .filter(({ hasQuorum }) => hasQuorum)
     .sort((a, b) => b.term - a.term);
   const { leader } = standing;
   const ears = leader ?? standing.name;
   if (ears === first.name) return { standing, members: rows };
-  // Who follows is known best to the leader: others may not hear somebody whom it hears.
+  // The leader knows best which members follow it; others may be unable to reach a member that it
+  // can.
   const heard = await askMember(rows.find(({ member }) => member.name === ears)?.member, (to) =>
     client.members(to),
   ).catch(() => undefined);
@@ -47,7 +50,10 @@ export async function readPicture(
   return { standing, members };
 }
 
-/** A question to one member: through the one in use, or at its own address where that one cannot pass it on. */
+/**
+ * Sends a request to one member through the connected member, or directly to its address if
+ * forwarding fails.
+ */
 export async function askMember<Answer>(
   member: Pick<api.MemberSummary, 'name' | 'address'> | undefined,
   ask: (options: api.MemberCallOptions) => Promise<Answer>,
@@ -78,7 +84,7 @@ async function lookAt(
   const { name, address: endpoint } = member;
   const row = { member, heardBy: first.name };
   const asked = ask({ member: name, timeoutMs: PASSED_TIMEOUT_MS }).catch(() => undefined);
-  // It has just answered, be it through a forwarded port.
+  // This member has just responded, even if only through a forwarded port, so it is reachable.
   if (name === first.name)
     return { ...row, clock: undefined, view: first, ...(await asked), fromHere: 'yes' };
   const [told, here] = await Promise.all([
@@ -96,7 +102,7 @@ type Said = Pick<MemberView, 'view' | 'clock'>;
 
 const said = (told: Said | undefined): Said => told ?? { view: undefined, clock: undefined };
 
-/** Whoever refuses us is there. */
+/** Classifies a failed direct request. A member that rejects the request is running. */
 function reachOf(error: unknown): Reach {
   const isRefusal = isRollcallError(error, 'UNAUTHENTICATED') || isRollcallError(error, 'DENIED');
   return isRefusal ? 'refused' : 'no answer';
@@ -104,13 +110,13 @@ function reachOf(error: unknown): Reach {
 
 interface Answers<Answer> {
   readonly answers: readonly Answer[];
-  /** Names of those that gave none, each with the reason. */
+  /** The names of the members that did not respond, each with the reason. */
   readonly unreachableMembers: readonly string[];
 }
 
 /**
- * The same question to every member, each of which answers for itself. Rejects with the first refusal when no member
- * answers: an empty list would say that there is nothing.
+ * Sends the same request to every member. Rejects with the first error if none responds, because an
+ * empty result would wrongly suggest that there is nothing.
  */
 export async function askEach<Answer extends object>(
   client: api.Client,
@@ -134,7 +140,7 @@ export async function askEach<Answer extends object>(
   };
 }
 
-/** What is shown may lack something: whoever reads it must know. */
+/** Warns the user that the output may be incomplete because some members did not respond. */
 export function noteSilent({
   unreachableMembers,
 }: Pick<Answers<unknown>, 'unreachableMembers'>): void {
@@ -142,12 +148,12 @@ export function noteSilent({
     note(`incomplete, since these members told nothing: ${unreachableMembers.join(', ')}`);
 }
 
-/** The answer comes from a member's own memory. */
+/** The timeout for the quorum check. It is short because members respond from memory. */
 const MEMBERS_MS_MAX = 1_000;
 
 /**
- * Every member that answers has its say: one alone may be cut off from the others, which work. `error`: the cluster, or
- * the member that was asked, did not answer as it should.
+ * Refines the `error` of a failed request by checking the quorum at every reachable member, since a
+ * single member may be partitioned while the others work.
  */
 export async function byAllMembers(
   client: api.Client,
@@ -160,7 +166,10 @@ export async function byAllMembers(
   return new RollcallError('BEHIND', text, { outcome: error.outcome, cause: error });
 }
 
-/** undefined: there is a quorum, or no member answers. */
+/**
+ * Returns a NO_QUORUM error if no responding member has a quorum. Returns undefined if one has, or
+ * if none responds.
+ */
 export async function missingQuorum(client: api.Client): Promise<RollcallError | undefined> {
   const word = await ask(client);
   return word.quorate.length === 0 ? noQuorum(word) : undefined;
@@ -172,11 +181,13 @@ async function ask(client: api.Client) {
   const picture = await readPicture(client, { timeoutMs: MEMBERS_MS_MAX }).catch(() => undefined);
   const views = picture?.members.flatMap(({ view }) => view ?? []) ?? [];
   return {
-    /** Names of the members that answer. */
+    /** The names of the members that respond. */
     answering: views.map(({ name }) => name),
-    /** Of them, those that are in touch with a majority. */
+    /** The names of the responding members that have a quorum. */
     quorate: views.filter(({ hasQuorum }) => hasQuorum).map(({ name }) => name),
-    /** A majority has none. Otherwise the members that do not answer may have one. */
+    /**
+     * Whether a majority reports no quorum. Otherwise the members that do not respond may have one.
+     */
     isSure: picture !== undefined && isWithoutQuorum(picture.standing, picture.members),
   };
 }
@@ -193,14 +204,14 @@ function noQuorum(
   return new RollcallError('NO_QUORUM', text, { ...(outcome && { outcome }) });
 }
 
-/** `since`: milliseconds since 1970. */
+/** Reads the merged events of all members since `since`, in Unix milliseconds. */
 export async function readPast(client: api.Client, since: number) {
   const { diagnosis } = client.admin;
   const [{ answers: members, unreachableMembers }, acts] = await Promise.all([
     askEach(client, (options) => diagnosis.events({ ...options, since })),
     actsSince(client, since),
   ]);
-  // What this member knows will do: there may be no quorum.
+  // Use the member's local state, since there may be no quorum.
   const readRoll = async (service: string) =>
     (await client.instances(service, { consistency: 'session' })).instances;
   return {
@@ -209,7 +220,10 @@ export async function readPast(client: api.Client, since: number) {
   };
 }
 
-/** From what the member in use has, which it also tells while there is no quorum. */
+/**
+ * Reads recent audit entries from the connected member's local state, which works even without a
+ * quorum.
+ */
 async function actsSince(client: api.Client, since: number): Promise<api.AuditView[]> {
   const acts: api.AuditView[] = [];
   for await (const act of client.admin.audit({ consistency: 'session' })) {
@@ -219,7 +233,10 @@ async function actsSince(client: api.Client, since: number): Promise<api.AuditVi
   return acts;
 }
 
-/** The unhealthy services, the worst first. Undefined without a quorum or permission to read. */
+/**
+ * Returns the unhealthy services, worst first. Returns undefined without a quorum or read
+ * permission.
+ */
 export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
   if (!hasQuorum) return undefined;
   return client.services().then(
@@ -228,7 +245,7 @@ export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
   );
 }
 
-/** Of a suspect nobody knows whether it is still UP. */
+/** Counts the instances that are UP. Suspects are excluded, because their state is unknown. */
 export function countUp(instances: readonly api.Instance[]): number {
   return instances.filter(isHealthy).length;
 }

@@ -1,6 +1,7 @@
 /**
- * What every command needs: a client for the endpoints that were asked for, closed whatever happens,
- * and help that teaches by example. The SDK is loaded only when a command runs, so that help is instant.
+ * Shared infrastructure for CLI commands: creating a client for the configured endpoints and always
+ * closing it, common options, and examples in the help. The SDK is loaded only when a command runs,
+ * so that help is instant.
  */
 import { hostname } from 'node:os';
 import { type CommandOptions, Option, Command as PlainCommand } from 'commander';
@@ -14,23 +15,25 @@ import { noSuchNamespace } from './hints/not-found.js';
 import { note } from './output.js';
 import { type Output, parseSpanOption, parseVersion } from './parse.js';
 
-/** The global options, and the one that most commands have. */
+/** The global `--endpoints` option, and `--timeout`, which most commands have. */
 interface Globals {
-  /** Commander makes '' of an empty variable. */
+  /** Commander yields '' if the environment variable is set but empty. */
   readonly endpoints?: readonly string[] | '';
   readonly timeout?: number;
 }
 
-/** What the options hold that several commands have: each means the same in all of them. */
+/**
+ * Values of the options that several commands share. Each option means the same in every command.
+ */
 export interface Flags {
   readonly output: Output;
   readonly limit: number;
-  /** How far to look back, milliseconds. */
+  /** How far to look back, in milliseconds. */
   readonly since: number;
   readonly reason?: string;
   readonly dryRun?: true;
   readonly recursive?: true;
-  /** Of `--if-version`. */
+  /** The value of `--if-version`. */
   readonly version?: number;
 }
 
@@ -38,7 +41,10 @@ export function askedEndpoints(command: Command): readonly string[] {
   return endpointsOf(command) ?? findEndpoints().trim().split(',');
 }
 
-/** An empty variable is as good as none: container files often pass it on so. */
+/**
+ * Returns the endpoints from the flag or the environment, if any. An empty variable counts as
+ * unset, because container manifests often pass one through.
+ */
 export function endpointsOf(command: Command): readonly string[] | undefined {
   return command.optsWithGlobals<Globals>().endpoints || undefined;
 }
@@ -53,7 +59,10 @@ export async function openClient(command: Command): Promise<Client> {
   });
 }
 
-/** How its sessions name this command to operators: "rollcall tree create pid 4711 on host1". */
+/**
+ * Returns the session label that identifies this command to operators, such as "rollcall tree
+ * create pid 4711 on host1".
+ */
 function labelOf(command: Command): string {
   const names = [command.name()];
   for (let at = command.parent; at !== null; at = at.parent) names.unshift(at.name());
@@ -74,7 +83,7 @@ export async function withClient<T>(
   }
 }
 
-/** What may come of an address that is not a member's. */
+/** Error codes that can result from connecting to an address that is not a member. */
 const UNANSWERED: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'TIMEOUT',
@@ -82,10 +91,14 @@ const UNANSWERED: ReadonlySet<string> = new Set([
   'UNIMPLEMENTED',
 ]);
 
-/** A deadline that passed says little: who listens there instead, or the want of a quorum, is worth saying. */
+/**
+ * Replaces an unspecific error, such as a timeout, with its likely cause: another service listens
+ * at the address, the namespace does not exist, or there is no quorum.
+ */
 export async function diagnose(command: Command, client: Client, error: unknown): Promise<unknown> {
   if (!isRollcallError(error)) return error;
-  // Probes would speak without TLS; the client has tried it, and knows what is wrong.
+  // Skip the probes, which do not use TLS. The client's own error already describes the TLS
+  // failure.
   if (error.code === 'UNAVAILABLE' && findTls() !== undefined) {
     const found = await byAllMembers(client, error);
     const { hint, exitCode } = adviceOn(error);
@@ -109,10 +122,15 @@ async function byAllMembers(client: Client, error: RollcallError): Promise<Rollc
   return quorum.byAllMembers(client, error);
 }
 
-/** Such a line is typed as it stands. */
+/**
+ * Matches an example that is a complete command line, so that the command name is not prepended.
+ */
 const WHOLE_LINE = /(^|[\s(])rollcall |ROLLCALL_/;
 
-/** A command, with the options that several have: each means the same in all of them. */
+/**
+ * Extends commander's Command with helpers for the shared options, so that each means the same in
+ * every command.
+ */
 export class Command extends PlainCommand {
   declare readonly commands: readonly Command[];
   declare parent: Command | null;
@@ -125,39 +143,47 @@ export class Command extends PlainCommand {
     return this.command(name, options).description(about);
   }
 
-  /** The child that runs when no other is named: `rollcall members`. */
+  /**
+   * Adds the default subcommand `list`, which runs when none is given, as in `rollcall members`.
+   */
   list(about: string): Command {
-    // Commander takes the name of a command that there is not for an argument of the list.
+    // Reject unknown subcommands here, because commander would pass them to `list` as arguments.
     this.hook('preSubcommand', ({ args: [word = '-'] }) => {
       if (!word.startsWith('-')) childOf(this, word);
     });
     return this.child(LIST, about, { isDefault: true });
   }
 
-  /** A table, what programs read, and what a command has besides. */
+  /** Adds `-o, --output` with the formats table, json and yaml, plus any `extraFormats`. */
   output(...further: readonly ('wide' | 'name')[]): this {
     const formats: Output[] = ['table', ...further, 'json', 'yaml'];
     const option = new Option('-o, --output <format>', 'output format');
     return this.addOption(option.choices(formats).default('table'));
   }
 
+  /** Adds `--dry-run`. */
   dryRun(): this {
     return this.option('--dry-run', 'show what would happen and who is affected; change nothing');
   }
 
-  /** With a default that reads as people type it. */
+  /**
+   * Adds a duration option whose default appears in the help in human-readable form, such as "30s".
+   */
   duration(flags: string, about: string, defaultMs: number): this {
     const option = new Option(flags, about).argParser(parseSpanOption);
     return this.addOption(option.default(defaultMs, describeDuration(defaultMs)));
   }
 
-  /** Of each call. */
+  /** Adds `--timeout`, which applies to each request. */
   timeout(byDefault = '5s'): this {
     const about = `give up after this long (default: ${byDefault})`;
     return this.option('--timeout <duration>', about, parseSpanOption);
   }
 
-  /** `run` has a client, which is closed whatever happens, and the arguments and options. */
+  /**
+   * Sets the action. `run` receives a connected client, which is always closed afterwards, followed
+   * by the arguments and options.
+   */
   clientAction<Args extends readonly unknown[]>(
     run: (client: Client, ...args: Args) => Promise<void>,
   ): this {
@@ -166,14 +192,20 @@ export class Command extends PlainCommand {
     );
   }
 
-  /** The same for commands whose whole work is a few calls: each of them ends in time. */
+  /**
+   * Like `clientAction`, but also adds `--timeout`. For commands that only make a few short
+   * requests.
+   */
   quickAction<Args extends readonly unknown[]>(
     run: (client: Client, ...args: Args) => Promise<void>,
   ): this {
     return this.timeout().clientAction(run);
   }
 
-  /** An option that has a better name by now: `old` goes on, hidden, for one release. Both set the value of the old name. */
+  /**
+   * Adds a renamed option and keeps its old flags as a hidden alias for one release. Both set the
+   * property of the old name.
+   */
   renamed(option: Option, old: string): this {
     const { parseArg, argChoices } = option;
     const former = Object.assign(new Option(old), { parseArg, argChoices, hidden: true });
@@ -181,13 +213,16 @@ export class Command extends PlainCommand {
     return this.addOption(option).addOption(former);
   }
 
-  /** To compare and set. Its value is `version`. */
+  /** Adds `--if-version` for compare-and-set. Its value is stored in the `version` property. */
   ifVersion(about: string): this {
     const option = new Option('--if-version <n>', about).argParser(parseVersion);
     return this.renamed(option, '--version <n>');
   }
 
-  /** What to type after the name of the command, or a whole line; and what comes of it. */
+  /**
+   * Adds examples to the help. Each is a pair of arguments (or a complete command line) and a
+   * comment.
+   */
   examples(examples: readonly (readonly [string, string])[]): this {
     const name = nameOf(this);
     const typed = examples.map(([line]) =>

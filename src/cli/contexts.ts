@@ -1,6 +1,7 @@
 /**
- * Clusters that an operator has given names: where their members are, whom to trust, and what to show them. They stand in a
- * file that its owner alone may read. Used by name only: a command never goes to a cluster that nobody named.
+ * Named contexts, like those of kubectl: the endpoints, CA and credentials of a cluster, stored in
+ * a file that only its owner can read. There is no implicit current context, so a command never
+ * goes to a cluster that the user did not name.
  */
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -12,7 +13,7 @@ import { type Command, endpointsOf, type Flags } from './context.js';
 import { type Exit, Failure, UsageError } from './errors.js';
 import { type Column, printRows, printText } from './output.js';
 
-/** What a context sets. */
+/** The environment variables that a context sets. */
 const VARIABLES = [
   'ROLLCALL_ENDPOINTS',
   'ROLLCALL_CA',
@@ -32,7 +33,10 @@ function contextFile(): string {
   return join(base === '' ? join(homedir(), '.config') : base, 'rollcall', 'contexts.json');
 }
 
-/** Throws when the file is there and holds something else. */
+/**
+ * Reads the contexts file. A missing file means no contexts; an unreadable or invalid one is an
+ * error.
+ */
 function readContexts(): Contexts {
   const path = contextFile();
   try {
@@ -51,14 +55,17 @@ export async function writeContexts(contexts: Contexts): Promise<void> {
   await writeWhole(path, PRIVATE_FILE, (file) => file.writeFile(text));
 }
 
-/** What this command was told, by flags and by the environment. */
+/** Returns the connection settings of this invocation, as set by flags and the environment. */
 function presentContext(): Context {
   return Object.fromEntries(
     VARIABLES.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])),
   );
 }
 
-/** Clients of this process find it in the environment. `isKept`: what stands there already counts more. */
+/**
+ * Applies a context to `process.env`, where this process's clients read it. A variable for which
+ * `shouldKeep` returns true is left unchanged.
+ */
 export function useContext(name: string, isKept: (variable: string) => boolean): void {
   const contexts = readContexts();
   const context = Object.hasOwn(contexts, name) ? contexts[name] : undefined;
@@ -73,7 +80,9 @@ function noContext(name: string, contexts: Contexts): Exit {
   return new Failure(`there is no context ${name}${near}`, hint);
 }
 
-/** Of what is secret only that it is there. */
+/**
+ * Summarizes a context for display. It shows only whether credentials are set, never their values.
+ */
 const rowOf = ([name, context]: [string, Context]) => {
   const { ROLLCALL_ENDPOINTS: endpoints = '', ROLLCALL_CA, ROLLCALL_CERT } = context;
   const { ROLLCALL_TOKEN, ROLLCALL_TOKEN_FILE, ROLLCALL_NAMESPACE: namespace = '' } = context;

@@ -1,6 +1,7 @@
 /**
- * `fetch` of a member or an instance: past any proxy that the environment names, which `fetch` itself obeys with
- * NODE_USE_ENV_PROXY. Their addresses are those of the cluster's own network, and loopback. Follows no redirect.
+ * A `fetch` replacement for members and instances that bypasses any proxy configured in the
+ * environment, which `fetch` uses with NODE_USE_ENV_PROXY. Their addresses are on the cluster's own
+ * network or loopback. Redirects are not followed.
  */
 import { once } from 'node:events';
 import { type IncomingMessage, request as requestPlain } from 'node:http';
@@ -15,11 +16,11 @@ export interface DirectRequest {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | null;
   readonly signal: AbortSignal;
-  /** For https: whom to trust, and what to show. */
+  /** For HTTPS: the trusted CAs and the client certificate. */
   readonly secureContext?: SecureContext | undefined;
 }
 
-/** A Response must not have a body then. */
+/** Status codes for which a `Response` must not have a body. */
 const WITHOUT_BODY = [204, 205, 304];
 
 export async function fetchDirectly(url: string, asked: DirectRequest): Promise<Response> {
@@ -28,7 +29,7 @@ export async function fetchDirectly(url: string, asked: DirectRequest): Promise<
   const call = request(url, { agent: false, method, headers, ...terms });
   call.end(body ?? undefined);
   const [message] = (await once(call, 'response')) as [IncomingMessage];
-  // What goes wrong from here on, whoever reads the body is told.
+  // Later errors reach the caller through the response body stream.
   call.on('error', () => {});
   const { statusCode = 0, statusMessage = '', rawHeaders } = message;
   const isEmpty = WITHOUT_BODY.includes(statusCode);
@@ -40,9 +41,12 @@ export async function fetchDirectly(url: string, asked: DirectRequest): Promise<
   });
 }
 
-/** Rejects when they are not for us, or not there in time. */
+/**
+ * Fetches a member's Prometheus metrics as text. Rejects if access is denied or the request times
+ * out.
+ */
 export async function readMetrics(httpAddress: string, timeoutMs: number): Promise<string> {
-  // With the whole protocol behind it: help does without.
+  // Import lazily: this module loads the whole protocol stack, which printing help does not need.
   const { ShownToken, tokenHeaders, tokenSource } = await import('../client/core/token.js');
   const tls = findTls();
   const token = new ShownToken(tokenSource(undefined), { isEncrypted: tls !== undefined });
@@ -57,7 +61,10 @@ export async function readMetrics(httpAddress: string, timeoutMs: number): Promi
   return text;
 }
 
-/** Of a metric without labels, by its name without the prefix. NaN: there is none. */
+/**
+ * Returns the value of an unlabeled metric, named without its `rollcall_` prefix, or NaN if it is
+ * missing.
+ */
 export function metricIn(text: string, metric: string): number {
   return Number(new RegExp(`^rollcall_${metric} (\\S+)`, 'm').exec(text)?.[1]);
 }

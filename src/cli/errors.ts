@@ -1,7 +1,7 @@
 /**
- * What a failure means to whoever typed the command: a line that says what is wrong, a line that says
- * what to do about it, and an exit code. The table is total: a new error code without advice does not
- * compile. Nothing here prints.
+ * Maps errors to what the CLI user sees: a message, a hint on what to do, and an exit code. The
+ * hint table is exhaustive, so a new error code without a hint does not compile. Nothing here
+ * prints.
  */
 import {
   type ErrorCode,
@@ -14,26 +14,28 @@ export const EXIT = {
   ok: 0,
   failure: 1,
   usage: 2,
-  /** No quorum, or no member that answers. */
+  /** There is no quorum, or no member responds. */
   noQuorum: 3,
-  /** Of `serve`: this member is not to run on this directory. Starting it again changes nothing. */
+  /** `serve` only: this member must not run on this data directory. Restarting it does not help. */
   barred: 4,
-  /** Of `lock`: it was lost while COMMAND ran. Few programs end with this one themselves. */
+  /**
+   * `lock` only: the lock was lost while COMMAND ran. Few programs use this exit code themselves.
+   */
   lost: 123,
-  /** As timeout(1) has it. */
+  /** Same as timeout(1). */
   timeout: 124,
-  /** Of `lock`, as timeout(1) and env(1) have it: it failed before COMMAND ran. */
+  /** `lock` only: it failed before COMMAND ran. Same as timeout(1) and env(1). */
   notRun: 125,
-  /** As shells have it for Ctrl-C. */
+  /** The shell convention for Ctrl-C: 128 + SIGINT. */
   interrupted: 130,
 } as const;
 
-/** A command that has said all there is to say and ends with this code. */
+/** Thrown to end the command with an exit code, and optionally a final message and hint. */
 export class Exit extends Error {
   override readonly name = 'Exit';
   readonly code: number;
   readonly hint: string;
-  /** What ended the program that ran in our place: it ends us, too. */
+  /** The signal that killed a wrapped command. The CLI re-raises it on itself. */
   readonly signal: NodeJS.Signals | undefined;
 
   constructor(code: number, message = '', hint = '', signal?: NodeJS.Signals) {
@@ -44,13 +46,14 @@ export class Exit extends Error {
   }
 }
 
+/** A general failure, with exit code 1. */
 export class Failure extends Exit {
   constructor(message: string, hint?: string) {
     super(EXIT.failure, message, hint);
   }
 }
 
-/** The command line itself is wrong. */
+/** An invalid command line. The command exits with code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
   readonly hint: string;
@@ -62,14 +65,14 @@ export class UsageError extends Error {
 }
 
 interface Advice {
-  /** Empty: there is no advice besides the message. */
+  /** What to do about the error. Empty if there is nothing to add to the message. */
   readonly hint: string;
   readonly exitCode: number;
 }
 
 export const FIND_MEMBERS =
   'see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; `rollcall dev` starts a cluster to try things out';
-/** The message names who has it. */
+/** The hint for ID_IN_USE. The error message already names the holder of the ID. */
 const ID_TAKEN =
   'if that is another server, give this one an --id of its own; if it is this one where it ran before, stop it there first, or take the id with --takeover: that takes the other off the roll, even while it works';
 const REPORT = 'this is a bug: report it with the log of the member';
@@ -126,7 +129,7 @@ const REMEDIES: Readonly<Record<ErrorCode, string>> = {
     'use credentials of this cluster that have not ended: see `rollcall access token --help` and `rollcall cert client --help`',
 };
 
-/** Of the others it is 1. */
+/** Exit codes by error code. All other errors exit with 1. */
 const EXIT_CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
   INVALID_ARGUMENT: EXIT.usage,
   NO_QUORUM: EXIT.noQuorum,
@@ -134,7 +137,10 @@ const EXIT_CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
   UNAVAILABLE: EXIT.noQuorum,
 };
 
-/** `where`: the endpoints that were asked, for the one message that needs them. */
+/**
+ * Returns the message, hint and exit code for any error. `endpoints` is used only in the message
+ * for UNAVAILABLE.
+ */
 export function describeFailure(error: unknown, where: string): Advice & Pick<Error, 'message'> {
   if (error instanceof Exit) {
     return { message: error.message, hint: error.hint, exitCode: error.code };
@@ -161,15 +167,18 @@ export function describeFailure(error: unknown, where: string): Advice & Pick<Er
   return { message: text, hint: REPORT, exitCode: EXIT.failure };
 }
 
-/** What helps, and with which code a command ends for it. */
+/** Returns the hint and exit code for a `RollcallError`. */
 export function adviceOn({ code, reason, message }: RollcallError): Advice {
   const cause = causeOf(code, message, reason);
-  // A code from a newer member has no row here.
+  // An error code from a newer member may be missing from the table.
   const hint = cause?.hint ?? REMEDIES[code] ?? REMEDIES.INTERNAL;
   return { hint, exitCode: cause?.isUsage ? EXIT.usage : (EXIT_CODES[code] ?? EXIT.failure) };
 }
 
-/** What the operating system said, however deep it lies; undefined: it had no part in it. */
+/**
+ * Returns the message of the innermost operating system error in the cause chain, or undefined if
+ * there is none.
+ */
 export function describeCause(error: unknown): string | undefined {
   const cause = systemErrorIn(error);
   return cause && (cause.message || cause.code);
@@ -177,7 +186,7 @@ export function describeCause(error: unknown): string | undefined {
 
 function systemErrorIn(error: unknown): NodeJS.ErrnoException | undefined {
   if (!(error instanceof Error)) return undefined;
-  // Of several addresses that were tried each has its own.
+  // An AggregateError has one error per address that was tried. Use the first.
   const inner = error instanceof AggregateError ? error.errors[0] : error.cause;
   const { code } = error as NodeJS.ErrnoException;
   const isTheSystems = typeof code === 'string' && /^E[A-Z0-9]+$|^UND_ERR_/.test(code);
@@ -185,27 +194,28 @@ function systemErrorIn(error: unknown): NodeJS.ErrnoException | undefined {
 }
 
 /**
- * What helps, where a code alone does not tell causes apart. Each is produced for real by a test of its own in `test/e2e/diagnostics/causes.test.ts`: a
- * row that fits no failure any more is found there.
+ * A specific cause of an error with its own hint, for cases that the error code alone does not
+ * distinguish. `test/e2e/diagnostics/causes.test.ts` reproduces each cause, so it detects entries
+ * that no longer match a real failure.
  */
 interface Cause {
-  /** Of a RollcallError, or as the system has it. */
+  /** A `RollcallError` code or a system error code. */
   readonly code: string;
-  /** Omitted: any reason. */
+  /** The error reason to match. If omitted, any reason matches. */
   readonly reason?: ErrorReason;
   /**
-   * Matches the message. Only for text of the operating system, and for refusals of the replicated
-   * state machine, which stores no reason. Omitted: any message.
+   * A pattern for the error message. Use it only for operating system errors and for rejections by
+   * the replicated state machine, which carry no reason. If omitted, any message matches.
    */
   readonly says?: RegExp;
-  /** Applies only where a command selects it with `withRemedy`. */
+  /** If set, the cause applies only where a command selects it with `rethrowWithHint`. */
   readonly isContextual?: true;
   readonly hint: string;
-  /** The command line is to be changed. */
+  /** If set, the error is a usage error and exits with code 2. */
   readonly isUsage?: true;
 }
 
-/** The first that fits counts. */
+/** The known causes. The first match wins. */
 export const CAUSES = {
   unknownRule: {
     code: 'NO_NODE',
@@ -229,7 +239,7 @@ export const CAUSES = {
   },
   showedNothing: {
     code: 'DENIED',
-    // Members call somebody by his address when he has shown nothing else.
+    // Members identify a client by its IP address if it presented no credentials.
     says: /not permitted: (ip:\S+|anonymous) lacks /,
     hint: 'you sent no token: set ROLLCALL_TOKEN, or name its file with --token-file; or use a certificate with --cert and --key',
   },
@@ -245,7 +255,7 @@ export const CAUSES = {
   },
   tokenInClear: {
     code: 'INVALID_ARGUMENT',
-    // What the SDK says instead of showing a token to everybody on the way.
+    // The SDK raises this error instead of sending a token over an unencrypted connection.
     reason: 'PLAINTEXT_TOKEN',
     hint: 'name the file of the CA with --ca; add --insecure only where the network keeps strangers away',
     isUsage: true,
@@ -309,7 +319,10 @@ export function causeOf(code: string, text: string, reason?: ErrorReason): Cause
   );
 }
 
-/** A `catch` handler for a request for which the code of `cause` has only that one meaning. */
+/**
+ * Returns a `catch` handler that rethrows an error with the hint of the given cause. Use it for
+ * requests where that error code has only this one meaning.
+ */
 export function withRemedy({ code, hint }: Cause): (error: unknown) => never {
   return (error) => {
     if (!isRollcallError(error) || error.code !== code) throw error;

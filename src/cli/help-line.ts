@@ -1,16 +1,17 @@
 /**
- * A line that asks for help, looked at before help is shown: whoever misspelt a command and is shown the page of
- * all others, with exit code 0, takes it for one that exists. Pure.
+ * Help handling: validates a command line that asks for help, shortens the default help, and
+ * expands legacy command names. Without validation, a misspelled command with `--help` would show
+ * the general help with exit code 0 and appear to exist.
  */
 import { type Command, Help, type Option } from 'commander';
 import { describeNear, nearNames } from '../lib/did-you-mean.js';
 import { UsageError } from './errors.js';
 
 const HELP: ReadonlySet<string> = new Set(['--help', '-h']);
-/** With it help shows every command and option. */
+/** The flag that makes the help show every command and option. */
 export const ALL = '--all';
 
-/** `help tree ls` is `tree ls --help`. */
+/** Rewrites `help tree ls` to `tree ls --help`. */
 export function plainHelp(line: readonly string[]): string[] {
   return line[0] === 'help' ? [...line.slice(1), '--help'] : [...line];
 }
@@ -20,7 +21,10 @@ export function asksForHelp(line: readonly string[]): boolean {
   return line.slice(0, end < 0 ? undefined : end).some((word) => HELP.has(word));
 }
 
-/** Throws for a command, an option or an argument too many that help would pass over. */
+/**
+ * Throws for an unknown command, an unknown option or an extra argument, which commander's help
+ * would silently ignore.
+ */
 export function checkHelpLine(program: Command, line: readonly string[]): void {
   let command = program;
   let words = 0;
@@ -37,18 +41,22 @@ export function checkHelpLine(program: Command, line: readonly string[]): void {
   }
 }
 
-/** A group that has it lists when no other command of it is named: `rollcall members`. */
+/**
+ * Name of a group's default subcommand, which runs if no other is given, as in `rollcall members`.
+ */
 export const LIST = 'list';
 
 const listOf = (command: Command): Command | undefined =>
   command.commands.find((each) => each.name() === LIST);
 
-/** All that a command takes: a group takes those of its list. */
+/**
+ * Returns the options that a command accepts. A group also accepts those of its `list` subcommand.
+ */
 export function optionsOf(command: Command): readonly Option[] {
   return [...command.options, ...(listOf(command)?.options ?? [])];
 }
 
-/** Those of them that help shows. */
+/** Like `getOptions`, but returns only the options that appear in the help. */
 export function optionsShown(command: Command): Option[] {
   const own = new Help().visibleOptions(command);
   const list = listOf(command);
@@ -69,7 +77,10 @@ export function childOf(parent: Command, name: string): Command {
   throw new UsageError(`unknown command '${name}'${near}`, `run \`${place} --help --all\``);
 }
 
-/** Of the command, or of those above it. */
+/**
+ * Finds an option of the command or of its ancestors. Throws a usage error with suggestions if
+ * there is none.
+ */
 function optionOf(command: Command, word: string): Option {
   const flag = word.startsWith('--') ? word.split('=', 1)[0]! : word.slice(0, 2);
   const all: Option[] = [];
@@ -107,14 +118,17 @@ const COMMANDS: ReadonlySet<string> = new Set([
 ]);
 const OPTIONS_MAX = 6;
 
-/** Help of a first look: what most people need most days. The rest stands behind `--help --all`. */
+/**
+ * The default help, which shows only the most common commands and options. `--help --all` shows the
+ * rest.
+ */
 export class ShortHelp extends Help {
   override visibleCommands(command: Command): Command[] {
     const all = super.visibleCommands(command);
     return command.parent === null ? all.filter((each) => COMMANDS.has(each.name())) : all;
   }
 
-  /** The first of each command are the most used. */
+  /** Returns the first few options; each command declares its most used ones first. */
   override visibleOptions(command: Command): Option[] {
     const all = optionsShown(command);
     const own = all.filter(({ long }) => long !== '--help').slice(0, OPTIONS_MAX);
@@ -136,12 +150,15 @@ export class ShortHelp extends Help {
   }
 }
 
-/** As it is typed: "rollcall tree ls". */
+/** Returns the full command name as the user types it, such as "rollcall tree ls". */
 export function nameOf(command: Command): string {
   return command.parent === null ? command.name() : `${nameOf(command.parent)} ${command.name()}`;
 }
 
-/** Names that commands had before. They go on, unlisted: scripts and runbooks hold them. */
+/**
+ * Old command names and their replacements. They still work, unlisted, because scripts and runbooks
+ * use them.
+ */
 const FORMER: Readonly<Record<string, readonly string[]>> = {
   audit: ['events', 'audit'],
   callers: ['services', 'callers'],
@@ -153,7 +170,7 @@ const FORMER: Readonly<Record<string, readonly string[]>> = {
   session: ['sessions'],
   slow: ['events', 'slow'],
 };
-/** Of the options that may stand before a command. */
+/** The global options that take a value and may precede the command name. */
 const WITH_VALUE = new Set([
   '--endpoints',
   '--context',
@@ -164,7 +181,10 @@ const WITH_VALUE = new Set([
   '--namespace',
 ]);
 
-/** `line`: without the program's own name. Replaced before anything reads it, so that options and help are those of the present command. */
+/**
+ * Replaces a legacy command name in `args` (which excludes the program name). Call it before
+ * parsing, so that options and help are those of the current command.
+ */
 export function byPresentNames(line: readonly string[]): string[] {
   const at = firstWord(line);
   const name = line[at] ?? '';
@@ -172,7 +192,7 @@ export function byPresentNames(line: readonly string[]): string[] {
   return at < 0 ? [...line] : [...line.slice(0, at), ...present, ...line.slice(at + 1)];
 }
 
-/** Where the command is named; −1: nowhere. */
+/** Returns the index of the command name in `args`, or -1 if there is none. */
 export function firstWord(line: readonly string[]): number {
   for (let i = 0; i < line.length; i++) {
     if (WITH_VALUE.has(line[i]!)) i++;

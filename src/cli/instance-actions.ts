@@ -1,6 +1,8 @@
 /**
- * What drain, undrain and deregister share: finding what they speak of, and saying what becomes of it and
- * whom it affects, before (`--dry-run`) or after. Invariant: nothing is changed before every name was found.
+ * Shared logic of `drain`, `undrain` and `deregister`: resolving the named instances, and reporting
+ * the action and its impact, either as a `--dry-run` preview or afterwards.
+ *
+ * Invariant: nothing is changed until every name has been resolved.
  */
 import type { Client } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
@@ -11,18 +13,26 @@ import { noSuchInstance } from './hints/not-found.js';
 import { printText } from './output.js';
 import { describeInstanceName, type InstanceName } from './parse.js';
 
-/** Others will find it standing, and ask. */
+/**
+ * Requires a `--reason` except in a dry run, because other operators will see the override and need
+ * to know why it exists.
+ */
 export function checkReason({ reason, dryRun }: { reason?: string; dryRun?: true }): void {
   if (dryRun || (reason !== undefined && reason !== '')) return;
   throw new UsageError('a reason is missing', 'add one, such as --reason "new disk"');
 }
 
-/** When an override ends, milliseconds since 1970; 0: when it is lifted. */
+/**
+ * Returns when an override expires, in milliseconds since the Unix epoch, or 0 if it lasts until it
+ * is deleted.
+ */
 export function endOf(span: number | 'forever' | undefined, now: number): number {
   return typeof span === 'number' ? now + span : 0;
 }
 
-/** Fails with near names when one was never heard of. */
+/**
+ * Throws, suggesting similar names, if any of the instances is neither registered nor remembered.
+ */
 export async function checkKnown(client: Client, names: readonly InstanceName[]): Promise<void> {
   for (const name of names) {
     if (await isOnRoll(client, name)) continue;
@@ -36,7 +46,10 @@ export async function isOnRoll(client: Client, { service, id }: InstanceName): P
   return instances.some((instance) => instance.id === id);
 }
 
-/** Who left lately, and on whom an operator's word stands: they may come back. */
+/**
+ * Returns the IDs of instances that departed recently or have an operator override. These instances
+ * may register again.
+ */
 export async function rememberedIds(client: Client, service: string): Promise<string[]> {
   const [departures, overrides] = await Promise.all([
     client.admin.departures(service),
@@ -47,15 +60,21 @@ export async function rememberedIds(client: Client, service: string): Promise<st
 
 export interface Act {
   readonly names: readonly InstanceName[];
-  /** As in "would be drained until 14:02:11" and "drained until 14:02:11". */
+  /**
+   * The result in the past tense, such as "drained until 14:02:11". A dry run prefixes it with
+   * "would be".
+   */
   readonly done: string;
   readonly dryRun: boolean;
   readonly impacts: readonly Impact[];
-  /** Answers the revision. */
+  /** Performs the action on one instance and returns the revision of the write. */
   readonly perform: (name: InstanceName) => Promise<number>;
 }
 
-/** A line for each name, then a line for each service. */
+/**
+ * Performs an action, unless it is a dry run. Prints one line per instance, then the impact on each
+ * service.
+ */
 export async function carryOut({ names, done, dryRun, impacts, perform }: Act): Promise<void> {
   for (const name of names) {
     const what = dryRun ? `would be ${done}` : `${done}, revision ${await perform(name)}`;
@@ -65,23 +84,26 @@ export async function carryOut({ names, done, dryRun, impacts, perform }: Act): 
 }
 
 /**
- * Whom an act affects: of each service, how many instances that are UP remain, and how many look at it. The same words
- * before (`--dry-run`) and after.
+ * The impact of an operator action on one service: how many UP instances remain, and how many
+ * clients subscribe to it. It is reported in the same form for `--dry-run` and for the real action.
  */
 interface Impact {
   readonly service: string;
-  /** Instances that are healthy now… */
+  /** Number of healthy instances before the action. */
   readonly up: number;
-  /** …and once it is done. */
+  /** Number of healthy instances after the action. */
   readonly remaining: number;
   readonly subscribers: number;
 }
 
-/** Of taking `names` away from callers, a line for each service. */
+/**
+ * Computes, for each affected service, the impact of taking the named instances out of rotation.
+ */
 export async function impactOf(client: Client, names: readonly InstanceName[]): Promise<Impact[]> {
   const services = [...new Set(names.map(({ service }) => service))];
   const impacts: Impact[] = [];
-  // One after the other: an act on a whole branch may concern hundreds.
+  // Query the services sequentially, because an action on a whole subtree may affect hundreds of
+  // them.
   for (const service of services) {
     const [{ instances }, { subscribers }] = await Promise.all([
       client.instances(service),
@@ -95,13 +117,16 @@ export async function impactOf(client: Client, names: readonly InstanceName[]): 
   return impacts;
 }
 
-/** "web: 2 of 3 remain UP; 14 subscribers". */
+/** Formats an impact, for example "web: 2 of 3 remain UP; 14 subscribers". */
 export function describeImpact({ service, up, remaining, subscribers }: Impact): string {
   const left = up === 0 ? 'none was UP' : `${remaining} of ${up} remain UP`;
   return `${service}: ${left}; ${count(subscribers, 'subscriber')}`;
 }
 
-/** Callers of a service without anybody UP get NO_INSTANCE: an operator has to mean that. */
+/**
+ * Throws if the action would leave a service without any UP instance. Its callers would get
+ * NO_INSTANCE, so the operator must confirm with `--force`.
+ */
 export function checkSomebodyRemains(impacts: readonly Impact[], act: string): void {
   const bare = impacts.find(({ up, remaining }) => up > 0 && remaining === 0);
   if (bare === undefined) return;
@@ -110,7 +135,7 @@ export function checkSomebodyRemains(impacts: readonly Impact[], act: string): v
   throw new Failure(message, 'start other instances first, or add --force');
 }
 
-/** The instances among paths of nodes. */
+/** Returns the names of the instances whose nodes are among the given paths. */
 export function instancesAmong(paths: readonly string[]): InstanceName[] {
   return paths.flatMap((path) => {
     if (!path.startsWith(`${SERVICES_ROOT}/`)) return [];

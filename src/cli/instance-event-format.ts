@@ -1,17 +1,21 @@
 /**
- * The roll of a service as lines for people: when, what, who, and what is new about it. Remembers each
- * instance it has shown, to say what a change changed. Pure but for that memory.
+ * Formats a service's instance events as human-readable lines: time, event type, instance and
+ * details. The formatter remembers each instance that it has printed, so that it can describe what
+ * a change event changed.
  */
 
 import type { Instance, InstanceEvent } from '../client/index.js';
 import { place, shownState } from '../format/names.js';
 import { displayWidth, pad, printable } from './output.js';
 
-/** Wide enough for most names and addresses; longer ones push the rest to the right. */
+/**
+ * Minimum column widths, enough for most names and addresses. Longer values shift the remaining
+ * columns to the right.
+ */
 const WHO_WIDTH = 14;
 const WHAT_WIDTH = 24;
 
-/** Said of a view that may be old. */
+/** Message for a watch whose data may be stale. */
 export const STALE = 'no leader confirmed this lately: it may be out of date';
 
 interface Shown {
@@ -19,7 +23,10 @@ interface Shown {
   readonly clusterEpoch?: string | undefined;
 }
 
-/** Why a list is shown again; `before`: whose revisions the last one had. */
+/**
+ * Returns a suffix that explains why a snapshot is repeated. `previousEpoch` is the cluster epoch
+ * of the previous snapshot.
+ */
 export function gapOf({ resync, clusterEpoch }: Shown, before: string | undefined): string {
   if (!resync) return '';
   return before === undefined || before === clusterEpoch ? ', after a gap' : ', of another cluster';
@@ -44,7 +51,7 @@ export class RollDescriber {
         this.isStale = true;
         return [this.line([time, 'stale', this.service, STALE], event.revision)];
       case 'live':
-        // Being current is no news unless it was in doubt.
+        // Report that the watch is live only after it was reported as stale.
         if (!this.isStale) return [];
         this.isStale = false;
         return [this.line([time, 'live', this.service, 'current again'], event.revision)];
@@ -101,13 +108,13 @@ export class RollDescriber {
   }
 }
 
-/** HOST:PORT, and the state unless it is the usual one. */
+/** Formats an instance as HOST:PORT, followed by its state unless it is UP. */
 function placeAndState(instance: Instance): string {
   const state = shownState(instance);
   return state === 'UP' ? place(instance) : `${place(instance)} ${state}`;
 }
 
-/** What differs, the most telling first. */
+/** Describes the differences between two versions of an instance, most significant first. */
 export function describeChange(before: Instance | undefined, after: Instance): string {
   if (before === undefined) return placeAndState(after);
   const parts: string[] = [];
@@ -127,7 +134,10 @@ export function describeChange(before: Instance | undefined, after: Instance): s
   return parts.join(', ') || shownState(after);
 }
 
-/** Tags, or named ports: in order of their names, so that equal ones read equal. */
+/**
+ * Formats tags or named ports as key=value pairs. They are sorted by key, so that equal maps give
+ * equal text.
+ */
 export function describeTags(tags: Readonly<Record<string, string | number>>): string {
   return Object.keys(tags)
     .sort()

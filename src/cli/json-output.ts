@@ -1,6 +1,6 @@
 /**
- * What `-o json` prints: exactly these fields, in this order. Scripts depend on them, so a field may
- * be added but never renamed or removed. Pure.
+ * The objects that `-o json` prints, with exactly these fields in this order. Scripts depend on
+ * them, so fields may be added but never renamed or removed.
  */
 import type * as api from '../client/index.js';
 import { describeEvent, kindOf, type PastEvent } from '../format/cluster-events.js';
@@ -26,7 +26,10 @@ export const memberRow = (member: MemberRow): MemberRow => pick(member, ...MEMBE
 
 export type InstanceRow = ReturnType<typeof instanceRow>;
 
-/** A field that is new in the table of `model/instance.ts` follows the others; the base path stands in the URL. */
+/**
+ * Converts an instance for JSON output. Any field added to `model/instance.ts` later is appended
+ * automatically. The base path is omitted because the URL contains it.
+ */
 export function instanceRow(instance: api.Instance) {
   const { id, sequence, port, url, revision, suspect } = instance;
   const { address, protocol, weight, zone, tags, state, ports, basePath, ...later } =
@@ -37,8 +40,9 @@ export function instanceRow(instance: api.Instance) {
 }
 
 /**
- * undefined: nothing to print. After a gap that is so for the differences, which the client works out
- * itself: scripts get the marked snapshot alone, so that every other line is a change of the log.
+ * Converts a watch event for JSON output, or returns undefined if it should not be printed. The
+ * synthetic changes that the client computes during a resync are omitted. Scripts get only the
+ * resync snapshot, so every other line corresponds to a change in the log.
  */
 export function watchLine(event: api.InstanceEvent): object | undefined {
   const { revision } = event;
@@ -62,7 +66,7 @@ export function watchLine(event: api.InstanceEvent): object | undefined {
   }
 }
 
-/** Those fields alone, in this order. */
+/** Returns an object with only the named fields, in the given order. */
 export function pick<From, Name extends keyof From>(
   from: From,
   ...names: Name[]
@@ -88,12 +92,15 @@ export function overrideRow(override: api.OverrideView): object {
   return { service, id, action, who: actor, reason, untilTime, revision };
 }
 
-/** What the cluster answers, with its time as people read it. */
+/** Returns a copy of a record with its `time` as an ISO 8601 string. */
 export function timedRow<Answer extends { readonly time: number }>(answer: Answer): object {
   return { ...answer, time: isoTime(answer.time) };
 }
 
-/** `expected` and `up` are null where nobody has said how many there are to be. */
+/**
+ * Converts a service summary for JSON output. `expected` is null if the service has no expected
+ * instance count.
+ */
 export function summaryRow(summary: api.ServiceSummary): object {
   const { service, instances, expected, since } = summary;
   return {
@@ -116,7 +123,10 @@ export function statRow(stat: NodeStat): object {
   };
 }
 
-/** What `rollcall events -o json` prints of each event: `time`, `type`, `text`, and what belongs to its type. */
+/**
+ * Converts an event for `rollcall events -o json`: `time`, `type`, `text`, and the fields specific
+ * to its type.
+ */
 export function eventRow(event: PastEvent): object {
   const common = { time: isoTime(event.time), type: kindOf(event), text: describeEvent(event) };
   return { ...common, ...detailsOf(event) };

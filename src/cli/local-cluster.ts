@@ -1,6 +1,6 @@
 /**
- * A cluster of real member processes on this machine, kept running until closed. What it starts it
- * ends: members cannot outlive this process, however it dies.
+ * Runs a local cluster of real member processes and restarts them until the cluster is closed. The
+ * members never outlive this process, however it exits.
  */
 
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
@@ -35,7 +35,10 @@ import { MEMBER_ENVIRONMENT } from './member/process.js';
 import { openDataDir } from './member/start-failure.js';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
-/** Two seconds on a quiet machine; on one that also runs the tests of a project it was more than half a minute. */
+/**
+ * How long to wait for the members to become ready. That takes two seconds on an idle machine, but
+ * has taken over 30 seconds on one that was also running a test suite.
+ */
 const READY_TIMEOUT_MS = 60_000;
 const READY_POLL_MS = 100;
 
@@ -43,12 +46,12 @@ interface LocalClusterOptions {
   readonly members: number;
   readonly basePort: number;
   readonly dataDir: string;
-  /** Of the first member, by the name of a door that is to open. */
+  /** The first member's port for each compatibility protocol to enable, by protocol name. */
   readonly guestPorts?: Ports;
   readonly logLevel?: string | undefined;
-  /** What happened to a member, for people. */
+  /** Called with a human-readable message when a member exits and is about to be restarted. */
   readonly onEvent?: (name: string, what: string) => void;
-  /** A line of a member's log, as JSON. */
+  /** Called with each JSON line of a member's log. */
   readonly onLog?: (line: string) => void;
 }
 
@@ -63,11 +66,14 @@ export interface LocalMember {
 
 export interface LocalCluster {
   readonly members: readonly LocalMember[];
-  /** HOST:PORT, separated by commas. */
+  /** The members' client addresses, as a comma-separated list of HOST:PORT. */
   readonly endpoints: string;
-  /** The same for each door that was asked for. */
+  /** The members' comma-separated addresses for each enabled compatibility protocol. */
   readonly guestEndpoints: Readonly<Record<string, string>>;
-  /** Every member serves and has a leader: true. False: closed before. Rejects when one cannot, or it takes too long. */
+  /**
+   * Resolves with true once every member is serving and has a leader, or with false if the cluster
+   * is closed first. Rejects if a member fails to start or the wait times out.
+   */
   ready(timeoutMs?: number): Promise<boolean>;
   close(): Promise<void>;
 }
@@ -78,10 +84,11 @@ function startLocalCluster(options: LocalClusterOptions): LocalCluster {
   const places = plans.map(({ ports }) => `${HOST}:${ports.peer}`);
   const initial = plans.map(({ name }, i) => `${name}=${places[i]}`).join(',');
   const guests = Object.keys(guestPorts);
-  // To join: a folder may hold a cluster of fewer members, or have lost one's data.
+  // Pass `--join` as well, because the data directory may hold a smaller cluster or may have lost
+  // one member's data.
   const ways = ['--initial-members', initial, '--join', places.join(',')];
   const proof = ['--join-secret-file', joinSecretIn(options.dataDir)];
-  // Members look after the services of this machine, as Consul's agent does on each.
+  // Allow Consul health checks against this machine's addresses, as a local Consul agent would.
   const here = () => ['127.0.0.0/8', '::1', ...thisMachine.addresses()].join();
   const checks = guestPorts.consul === undefined ? [] : ['--consul-checks', here()];
   const more = [...ways, ...proof, ...guests.map((door) => `--${door}`), ...checks];
@@ -107,7 +114,11 @@ function startLocalCluster(options: LocalClusterOptions): LocalCluster {
   };
 }
 
-/** Other users of this machine reach its ports too. Whoever adds a member of his own gives it the same file. */
+/**
+ * Returns the path of the cluster's join secret file, creating it if needed. The secret keeps other
+ * users of this machine from using the peer ports. A member that is added manually must use the
+ * same file.
+ */
 function joinSecretIn(dataDir: string): string {
   const file = join(dataDir, 'join-secret');
   if (!existsSync(file))
@@ -115,10 +126,13 @@ function joinSecretIn(dataDir: string): string {
   return file;
 }
 
-/** Until all members serve. */
+/** State of the cluster's startup phase, which lasts until all members are serving. */
 interface Start {
   isOver: boolean;
-  /** A member that ended by itself: what keeps one from its first start does not pass by trying again. */
+  /**
+   * Name of a member that exited on its own during startup. It is not restarted, because a failure
+   * on first start would only repeat.
+   */
   refused: string | undefined;
 }
 
@@ -157,7 +171,10 @@ function startChild(
   return child;
 }
 
-/** What is meant for a member of one's own is not for these: flags say all that they are. */
+/**
+ * Returns environment overrides that unset all ROLLCALL_* variables. Those are meant for the user's
+ * own members; local members are configured only by flags.
+ */
 function withoutSettings(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const names = Object.keys(environment).filter((name) => name.startsWith('ROLLCALL_'));
   return Object.fromEntries(names.map((name) => [name, undefined]));
@@ -216,28 +233,31 @@ async function isReady({ httpAddress }: LocalMember): Promise<boolean> {
 
 interface LocalRunOptions extends Omit<LocalClusterOptions, 'dataDir' | 'guestPorts'> {
   readonly data: string | undefined;
-  /** Left out: none are let in. */
+  /** The compatibility protocols that the user requested. If omitted, none are enabled. */
   readonly guests?: AskedGuests;
   readonly onLog: (line: string) => void;
 }
 
 /**
- * A local cluster from its start to the last trace of it. Data goes to a temporary folder that is removed, unless a
- * folder was named: that one is never removed.
+ * A running local cluster, as `withLocalCluster` provides it. Its data is in a temporary directory
+ * that is removed on exit, unless the user named a directory, which is never removed.
  */
 export interface LocalRun {
   readonly cluster: LocalCluster;
   readonly readyInMs: number;
-  /** Why doors for guests stay closed, a line each. */
+  /** One line for each compatibility protocol that could not be enabled, with the reason. */
   readonly closed: readonly string[];
-  /** Aborts when the run is to end. */
+  /** Aborts when the cluster should shut down. */
   readonly signal: AbortSignal;
 }
 
 export const dataNote = (data: string | undefined): string =>
   data === undefined ? 'Data in a temporary folder, removed on exit' : `Data in ${resolve(data)}`;
 
-/** Runs `use` beside a cluster that is ready. Resolves when nothing is left of it. */
+/**
+ * Starts a local cluster, calls `use` once it is ready, and resolves after the cluster has been
+ * stopped and cleaned up.
+ */
 export async function withLocalCluster(
   options: LocalRunOptions,
   stop: AbortSignal,
@@ -272,7 +292,10 @@ function temporaryFolder(): string {
   }
 }
 
-/** Aborts on Ctrl-C, on whatever else would end us and leave folders behind, or after `forMs`. */
+/**
+ * Returns a controller that aborts after `forMs`, or on Ctrl-C or any other signal that would
+ * otherwise kill the process before it cleans up.
+ */
 export function stopSignal(forMs: number | undefined): AbortController {
   const controller = new AbortController();
   onSignals(endingSignals(), () => controller.abort());
@@ -284,26 +307,29 @@ export function readyLine({ cluster, readyInMs }: LocalRun): string {
   return ['ready', cluster.endpoints, `in ${(readyInMs / 1000).toFixed(1)} s`].join('  ');
 }
 
-/** Where programs find it that know nothing of Rollcall, and where they do not. */
+/**
+ * Returns one line per compatibility protocol, with its endpoints or the reason why it is disabled.
+ */
 export function guestLines({ cluster, closed }: LocalRun): string[] {
   const open = Object.entries(cluster.guestEndpoints);
   return [...open.map(([door, places]) => `${door}  ${places}`), ...closed];
 }
 
-/** Where a browser sees the cluster. */
+/** Returns the output line with the URL of the web UI. */
 export function pageLine({ cluster }: LocalRun): string {
   return `page   http://${cluster.members[0]!.httpAddress}/ui/`;
 }
 
 interface EndpointFile {
-  /** Why there is none, and what to do instead. */
+  /** Explains why the file was not written, and what to do instead. */
   readonly problem?: string;
   remove(): void;
 }
 
 /**
- * `.rollcall/endpoint`: how programs started in this folder find the local cluster without being told. The one who wrote
- * it removes it; one that another cluster has written since stays, and so does that of a cluster that answers.
+ * Writes `.rollcall/endpoint`, through which programs started in this directory find the local
+ * cluster without configuration. A file that points to another running cluster is not overwritten.
+ * The returned `remove` deletes the file unless another cluster has rewritten it since.
  */
 export async function writeEndpointFile(folder: string, endpoints: string): Promise<EndpointFile> {
   const directory = join(folder, '.rollcall');
@@ -314,7 +340,8 @@ export async function writeEndpointFile(folder: string, endpoints: string): Prom
       const problem = `${file} leads to another cluster, which runs: programs reach this one with ROLLCALL_ENDPOINTS=${endpoints}`;
       return { problem, remove: () => {} };
     }
-    // Whatever the umask: a file that others may write to is not believed.
+    // Set the modes explicitly, regardless of the umask, because clients ignore an endpoint file
+    // that other users can write to.
     if (!existsSync(directory)) mkdirSync(directory, { mode: 0o755 });
     writeFileSync(file, text);
     chmodSync(file, 0o644);
@@ -326,7 +353,10 @@ export async function writeEndpointFile(folder: string, endpoints: string): Prom
   return { remove: () => removeIfOurs({ directory, file, text }) };
 }
 
-/** Whether a member of another cluster answers at a place that the file names. At our own ports our members answer. */
+/**
+ * Returns whether another cluster is listening on an endpoint in the file. This cluster's own
+ * endpoints are ignored.
+ */
 async function namesAnother(file: string, endpoints: string): Promise<boolean> {
   const named = existsSync(file) ? readFileSync(file, 'utf8').split(',') : [];
   const places = named.map(parseEndpoint).filter((place) => place !== undefined);
@@ -340,22 +370,25 @@ function removeIfOurs({ directory, file, text }: Record<'directory' | 'file' | '
     rmSync(file);
     rmdirSync(directory);
   } catch {
-    // Already gone, or the folder holds something else: neither is ours to mend.
+    // The file is already gone, or the directory contains other files. Neither needs handling.
   }
 }
 
-/** The others follow it in the order of the list. */
+/**
+ * The default client port of the first member. The other default ports follow it, in the order of
+ * the protocol definitions.
+ */
 export const BASE_PORT = DOORS[0]!.port;
 const HOST = '127.0.0.1';
-/** Between one member's ports and the next one's. */
+/** Distance between the ports of consecutive members. */
 const MEMBER_STEP = 10;
-/** Between one base and the next that is proposed. */
+/** Distance between the candidate base ports that are suggested when a port is in use. */
 const BASE_STEP = 100;
 
-/** Those below are for the administrator of the machine. */
+/** Lowest port to suggest. Ports below it require root. */
 const GUEST_PORT_MIN = 1_024;
 
-/** By the name of a door. */
+/** Port numbers by protocol name. */
 type Ports = Readonly<Record<string, number>>;
 
 interface MemberPlan {
@@ -363,7 +396,10 @@ interface MemberPlan {
   readonly ports: Ports;
 }
 
-/** `guestPorts`: of the first member, for each door that opens to guests. They look for the others at the next ones. */
+/**
+ * Assigns names and ports to the members. `compatPorts` gives the first member's port for each
+ * enabled compatibility protocol; the other members use the following ports.
+ */
 export function planMembers(count: number, basePort: number, guestPorts: Ports = {}): MemberPlan[] {
   const always = DOORS.filter(({ guests }) => guests === undefined);
   return Array.from({ length: count }, (_, i) => {
@@ -376,7 +412,7 @@ export function planMembers(count: number, basePort: number, guestPorts: Ports =
   });
 }
 
-/** Throws with a base that is free when a port of this one is not. */
+/** Throws if any member port is in use, and suggests a free base port. */
 export async function checkPortsFree(count: number, basePort: number): Promise<void> {
   const taken = await firstTaken(count, basePort);
   if (taken === undefined) return;
@@ -388,22 +424,27 @@ export async function checkPortsFree(count: number, basePort: number): Promise<v
   throw new UsageError(`port ${taken} is in use`, hint);
 }
 
-/** What was said of the doors for guests, by name: the port of the first member, or only that it is to open. */
+/**
+ * The compatibility protocols that the user requested, by name: the first member's port, or true
+ * for the default port.
+ */
 export type AskedGuests = Readonly<Record<string, number | true | undefined>>;
 
 /**
- * Each door for guests opens where its port is free, as far from its usual one as the others are from theirs. Throws, with ports
- * that are free, when one was asked for and cannot open.
+ * Chooses ports for the compatibility protocols. Each protocol is enabled if its ports are free;
+ * its default port is shifted by the same offset as the base port. Throws, suggesting free ports,
+ * if an explicitly requested protocol cannot be enabled.
  */
 export async function planGuests(
   { members, basePort }: { readonly members: number; readonly basePort: number },
   asked: AskedGuests,
 ) {
-  /** Of the first member, for each door that opens. */
+  /** The first member's port for each enabled protocol. */
   const ports: Record<string, number> = {};
-  /** Of the others, why they stay closed and what to do, a line each. */
+  /** One line for each disabled protocol, with the reason and a hint. */
   const closed: string[] = [];
-  // Still free, but no member could start with two doors at one port.
+  // Ports already assigned in this cluster. They are not bound yet, but two listeners cannot share
+  // one.
   const given = new Set(
     planMembers(members, basePort).flatMap((plan) => Object.values(plan.ports)),
   );
@@ -437,7 +478,7 @@ async function freeGuestPort(
   members: number,
   canOpen: (port: number) => Promise<boolean>,
 ): Promise<number> {
-  // Above the one that was wanted; near the end of all ports, from the first again.
+  // Search above the requested port first, then wrap around to the lowest unprivileged port.
   for (const start of [Math.max(from, GUEST_PORT_MIN) + BASE_STEP, GUEST_PORT_MIN])
     for (let free = start; free + members <= PORT_MAX; free += BASE_STEP)
       if ((await firstNotFree(portsFrom(free, members), canOpen)) === undefined) return free;
@@ -466,7 +507,10 @@ async function firstNotFree(
   return ports.find((_, i) => !free[i]);
 }
 
-/** Some of them send packets. */
+/**
+ * Returns whether a port is free for both TCP and UDP, because some compatibility protocols (DNS)
+ * use UDP.
+ */
 async function isFreeForGuests(port: number): Promise<boolean> {
   if (!(await isFree(port))) return false;
   return new Promise((resolve) => {
@@ -486,29 +530,36 @@ async function isFree(port: number): Promise<boolean> {
 }
 
 const RESTART_BACKOFF = { baseMs: 250, maxMs: 5_000 };
-/** A child that ran this long has recovered: its next failure starts from the shortest delay. */
+/**
+ * A child that ran at least this long counts as stable, and its next restart uses the minimum
+ * backoff.
+ */
 const STABLE_MS = 10_000;
-/** A child that ignores its signal is killed. */
+/** How long to wait for a child to exit after the stop signal before killing it. */
 const STOP_MS_MAX = 8_000;
 
 export interface SupervisedOptions {
   readonly name: string;
   readonly args: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
-  /** Adds a channel for messages. */
+  /** Whether to open an IPC channel to the child. */
   readonly withIpc?: boolean;
   readonly onLine?: (line: string) => void;
-  /** Of its stderr. What it says while it ends on our word is of no interest. */
+  /** Called with each line of the child's stderr, except while the child is being stopped. */
   readonly onErrorLine?: (line: string) => void;
   readonly onMessage?: (message: unknown) => void;
   readonly onExit?: (how: string, restartInMs: number | undefined, exitCode: number | null) => void;
-  /** Told instead of a fixed backoff: after how long to start again; undefined: never. */
+  /**
+   * Overrides the exponential backoff. Returns the delay before the next restart, or undefined for
+   * no restart.
+   */
   readonly restartAfterMs?: () => number | undefined;
 }
 
 /**
- * One child process that is kept running: started again, ever later, when it dies of itself, and never once it was told to stop. It cannot
- * outlive us: its standard input is a pipe that we hold, and it ends when that closes.
+ * Supervises one child process. If the child exits on its own, it is restarted with exponential
+ * backoff; after `stop`, it is not. The child cannot outlive this process, because it exits when
+ * its stdin pipe from this process closes.
  */
 export class Supervised {
   readonly #options: SupervisedOptions;
@@ -536,12 +587,13 @@ export class Supervised {
       child.once('error', (error) =>
         this.#gone(child, { how: error.message, code: null }, resolve),
       );
-      // With the last line that it wrote, which says why it ended.
+      // Wait for 'close' instead of 'exit', so that the child's last output, which explains the
+      // exit, has been read.
       child.once('close', (code, signal) =>
         this.#gone(child, { how: signal ?? `exit ${code}`, code }, resolve),
       );
     });
-    // The pipe breaks with the child, which is no news.
+    // Ignore the broken pipe error that occurs when the child exits.
     child.stdin?.on('error', () => {});
     if (this.#options.onMessage) child.on('message', this.#options.onMessage);
     eachLine(child.stdout, (line) => this.#options.onLine?.(line));
@@ -554,7 +606,7 @@ export class Supervised {
     return this.#child?.kill(signal) ?? false;
   }
 
-  /** Resolves when it is gone for good. */
+  /** Stops the child permanently and resolves when it has exited. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     this.#stopping = true;
     clearTimeout(this.#timer);
@@ -569,7 +621,8 @@ export class Supervised {
     return {
       env: { ...MEMBER_ENVIRONMENT, ...process.env, ...this.#options.env },
       stdio: ['pipe', 'pipe', 'pipe', ...(this.#options.withIpc ? (['ipc'] as const) : [])],
-      // A group of its own: Ctrl-C at the terminal is ours to pass on, in order.
+      // Use a separate process group, so that Ctrl-C reaches only this process, which then stops
+      // its children in order.
       detached: true,
     };
   }

@@ -1,5 +1,7 @@
 #!/usr/bin/env node
-/** The entry of the command line: runs one command and turns whatever goes wrong into words and a code. */
+/**
+ * Entry point of the CLI. Runs one command and converts any error into a message and an exit code.
+ */
 import { CommanderError } from 'commander';
 import { askedEndpoints } from './context.js';
 import { describeFailure, EXIT, Exit } from './errors.js';
@@ -22,7 +24,7 @@ try {
 }
 
 function report(error: unknown): number {
-  // Commander has printed what it had to say.
+  // Commander has already printed its own message.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
   const failure = describeFailure(error, askedEndpoints(program).join(', '));
   printFailure(failure.message, failure.hint);

@@ -1,6 +1,6 @@
 /**
- * The only place that writes to the terminal. Results go to stdout, everything about the run itself
- * (progress, remedies, what a registrar does) to stderr, so that pipes carry results alone.
+ * All terminal output of the CLI. Results go to stdout. Diagnostics such as progress, hints and
+ * registration status go to stderr, so that pipes carry only results.
  */
 import { styleText } from 'node:util';
 import type { InstanceState } from '../model/instance.js';
@@ -8,7 +8,10 @@ import { type DataFormat, isDataFormat, type Output } from './parse.js';
 
 type Style = 'red' | 'green' | 'yellow' | 'cyan' | 'dim' | 'bold';
 
-/** Whether colours help: a terminal that wants them. FORCE_COLOR and NO_COLOR win, as everywhere. */
+/**
+ * Returns whether to use colors on a stream. By default only terminals get them; NO_COLOR and
+ * FORCE_COLOR override that, as is conventional.
+ */
 function wantsColour(stream: NodeJS.WriteStream): boolean {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env;
   if (NO_COLOR !== undefined && NO_COLOR !== '') return false;
@@ -36,7 +39,10 @@ export function paintState(text: string, state: InstanceState | 'SUSPECT'): stri
   return paint(STATE_STYLES[state], text);
 }
 
-/** leader, follower…; whatever does not take part is red. */
+/**
+ * Colors a member's role: the leader is green, followers and learners are plain, and any other
+ * state is red.
+ */
 export function paintRole(text: string, role: string): string {
   if (role === 'leader') return paint('green', text);
   return role === 'follower' || role === 'learner' ? text : paint('red', text);
@@ -59,23 +65,32 @@ export function paintEvent(text: string, type: string): string {
   return style === undefined ? text : paint(style, text);
 }
 
-/** A pipe gets it as it is: names may be for the next command. */
+/**
+ * Prints a line to stdout. Invisible characters are escaped only on a terminal; a pipe gets the
+ * exact text, because the next command may use the names in it.
+ */
 export function printLine(line: string): void {
   process.stdout.write(`${process.stdout.isTTY ? escapeHidden(line) : line}\n`);
 }
 
-/** What others wrote is in it, and must not drive whatever shows it. */
+/**
+ * Prints a line that contains untrusted text. Control characters are always escaped, so that they
+ * cannot affect the terminal.
+ */
 export function printText(text: string): void {
   printLine(printable(text));
 }
 
-/** One thing: a line of JSON, or one YAML document. */
+/** Prints a single value as one line of JSON or one YAML document. */
 export async function printObject(value: unknown, format: DataFormat): Promise<void> {
   if (format === 'json') printLine(jsonText(value));
   else process.stdout.write(await yamlText(value));
 }
 
-/** A list as one JSON array, an element a line (`jq` and `grep` both like it), or as one YAML sequence. */
+/**
+ * Prints a list as a YAML sequence, or as a JSON array with one element per line, which suits both
+ * `jq` and `grep`.
+ */
 export async function printList(rows: readonly unknown[], format: DataFormat): Promise<void> {
   if (format === 'yaml') return printObject(rows, format);
   const lines = rows.map((row) => `  ${jsonText(row)}`);
@@ -83,16 +98,16 @@ export async function printList(rows: readonly unknown[], format: DataFormat): P
 }
 
 export interface Listing<Row> {
-  /** As programs read it. */
+  /** Converts a row to its JSON or YAML representation. */
   readonly row: (row: Row) => unknown;
   readonly columns: readonly Column<Row>[];
-  /** Further ones of `-o wide`. */
+  /** Additional columns for `-o wide`. */
   readonly wide?: readonly Column<Row>[];
-  /** What `-o name` prints of it, where there is that. */
+  /** Returns the row's name for `-o name`, if the command supports that format. */
   readonly name?: (row: Row) => string;
 }
 
-/** In whichever format was asked for. */
+/** Prints rows in the output format that the user selected. */
 export async function printRows<Row>(
   rows: readonly Row[],
   output: Output,
@@ -104,25 +119,28 @@ export async function printRows<Row>(
   else for (const each of rows) printLine(name!(each));
 }
 
-/** Names and values, one a line. */
+/** Prints name/value pairs, one per line. */
 export function printFields(fields: readonly (readonly [string, string])[]): void {
   for (const line of renderFields(fields)) printLine(line);
 }
 
-/** One of a stream: a line of JSON, or a YAML document of its own. */
+/** Prints one event of a stream, as a line of JSON or as a separate YAML document. */
 export async function printEvent(event: unknown, format: DataFormat): Promise<void> {
   if (format === 'json') printLine(jsonText(event));
   else process.stdout.write(`---\n${await yamlText(event)}`);
 }
 
-/** Data as it is, byte for byte. Resolves when the reader has taken it. */
+/** Writes raw bytes to stdout. Resolves when they have been flushed. */
 export function writeBytes(data: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     process.stdout.write(data, (error) => (error ? reject(error) : resolve()));
   });
 }
 
-/** Free text is cut to the terminal, and that is said; nothing else is. `whole`: not even that. */
+/**
+ * Prints a table. Free-text columns are truncated to the terminal width, with a note on stderr,
+ * unless `noTruncation` is set. Other columns are never truncated.
+ */
 export function printTable<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
@@ -137,7 +155,7 @@ export function printTable<Row>(
   if (isCut) note(`cut to ${width} columns: use -o wide to see everything`);
 }
 
-/** About the run, not its result. */
+/** Prints a diagnostic line to stderr, separate from the command's results. */
 export function note(line: string): void {
   process.stderr.write(`${escapeHidden(line)}\n`);
 }
@@ -148,8 +166,9 @@ export function printFailure(message: string, hint: string): void {
 }
 
 /**
- * A reader that went away (`| head -1`) ends us quietly, as it ends any filter; a result that cannot be
- * written is a failure. Nobody listening to what is said of the run changes nothing: COMMAND may run still.
+ * Installs the error handlers for stdout and stderr. If the reader of stdout goes away
+ * (`| head -1`), the process exits quietly like any Unix filter; any other write error is a
+ * failure. Errors on stderr are ignored, because a wrapped command may still be running.
  */
 export function endWithoutReader(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -166,18 +185,26 @@ export function endWithoutReader(): void {
 export interface Column<Row> {
   readonly title: string;
   readonly value: (row: Row) => string;
-  /** Applied after padding, so that colours never disturb the columns. */
+  /**
+   * Colors a cell. It is applied after padding, so that color codes do not affect column widths.
+   */
   readonly paint?: (text: string, row: Row) => string;
   readonly align?: 'right';
-  /** Free text: where there is any, it alone is cut to fit. Names, addresses and numbers are of use only whole. */
+  /**
+   * Marks a free-text column. If a table has any, only those are truncated to fit, because
+   * truncated names, addresses and numbers are useless.
+   */
   readonly isText?: true;
 }
 
 const GAP = '  ';
-/** A column is cut no narrower than this: less tells nobody anything. */
+/** Minimum width of a truncated column. Anything narrower would be unreadable. */
 const COLUMN_WIDTH_MIN = 8;
 
-/** As kubectl prints them. What others wrote (tags, addresses) never reaches the terminal as control characters. */
+/**
+ * Renders a table in the style of kubectl. Control characters in untrusted values, such as tags and
+ * addresses, are escaped.
+ */
 export function renderTable<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
@@ -198,33 +225,41 @@ export function renderTable<Row>(
   return [header, ...body].map((line) => line.join(GAP).trimEnd());
 }
 
-/** Name and value, one a line, values aligned. */
+/** Renders name/value pairs, one per line, with the values aligned. */
 export function renderFields(fields: readonly (readonly [string, string])[]): string[] {
   const width = Math.max(0, ...fields.map(([name]) => displayWidth(name)));
   return fields.map(([name, value]) => `${pad(name, width)}${GAP}${printable(value)}`);
 }
 
-/** Control characters and direction overrides made visible: a tag must not drive the terminal. */
+/**
+ * Escapes control characters and bidirectional overrides, so that untrusted text such as a tag
+ * cannot manipulate the terminal.
+ */
 export function printable(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => {
     return `\\u${c.codePointAt(0)!.toString(16).padStart(4, '0')}`;
   });
 }
 
-/** The same for text of several lines. */
+/** Escapes control characters in multi-line text, keeping the line breaks. */
 export function printableLines(text: string): string {
   return text.split('\n').map(printable).join('\n');
 }
 
-/** As in zk://USER:PASSWORD@HOST, whatever the password is made of. */
+/**
+ * Matches the password in a URL such as zk://USER:PASSWORD@HOST, whichever characters it contains.
+ */
 const PASSWORD = /(\/\/[^\s:@/]*):\S*@/g;
 
-/** Of what somebody typed, which may hold a password: errors go into the logs of others. */
+/**
+ * Escapes an error message and redacts passwords in URLs. Messages may quote user input, and they
+ * often end up in logs.
+ */
 export function printableError(text: string): string {
   return printableLines(text.replace(PASSWORD, '$1:•••@'));
 }
 
-/** Fits `text` into exactly `width` columns. */
+/** Pads or truncates `text` to exactly `width` terminal columns. */
 export function pad(text: string, width: number, align?: 'right'): string {
   const fitted = cut(text, width);
   const fill = ' '.repeat(width - displayWidth(fitted));
@@ -259,7 +294,10 @@ function cut(text: string, width: number): string {
   return `${kept}…`;
 }
 
-/** Takes from the widest column until the line fits or nothing more can go. Where the output is no terminal nothing is cut. */
+/**
+ * Narrows the widest column repeatedly until the table fits the terminal or no column can shrink
+ * further. Does nothing if the output is not a terminal.
+ */
 function shrink(
   widths: number[],
   columns: readonly { readonly isText?: true }[],
@@ -278,18 +316,25 @@ function shrink(
 }
 
 /**
- * What programs read has them escaped, since a terminal may show it too: whoever parses it gets them as they were
- * written. Beside those below U+0020, which JSON and YAML escape by themselves.
+ * Invisible characters to escape in JSON and YAML output, because it may be displayed on a
+ * terminal. Parsers still decode the original text. Characters below U+0020 are not listed, because
+ * both formats already escape them.
  */
 const HIDDEN = /[\u007f-\u009f\p{Cf}\p{Zl}\p{Zp}]/u;
 const ALL_HIDDEN = new RegExp(HIDDEN, 'gu');
 
-/** `indent`: for people, as of JSON.stringify. */
+/**
+ * Serializes a value as JSON with invisible characters escaped. `indent` works as in
+ * `JSON.stringify`.
+ */
 export function jsonText(value: unknown, indent?: number): string {
   return escapeHidden(JSON.stringify(value, undefined, indent));
 }
 
-/** Of a text that stands in JSON, or in nothing: there are no letters for more than sixteen bits. */
+/**
+ * Replaces invisible characters in JSON or plain text with `\uXXXX` escapes. A character above
+ * U+FFFF becomes a surrogate pair, because JSON has no longer escape.
+ */
 export function escapeHidden(text: string): string {
   return text.replace(ALL_HIDDEN, (character) =>
     Array.from({ length: character.length }, (_, i) =>
@@ -298,13 +343,17 @@ export function escapeHidden(text: string): string {
   );
 }
 
-/** Only who asks for YAML pays for it. Lines are never folded: `grep` sees whole values. */
+/**
+ * Serializes a value as YAML, loading the YAML library on demand. Long lines are never folded, so
+ * that `grep` sees complete values.
+ */
 async function yamlText(value: unknown): Promise<string> {
   const { Document, Scalar, visit } = await import('yaml');
   const document = new Document(value, { aliasDuplicateObjects: false });
   visit(document, {
     Scalar: (_, node) => {
-      // Between other quotes an escape would stand for itself.
+      // Force double quotes, because YAML interprets escape sequences only in double-quoted
+      // strings.
       if (typeof node.value === 'string' && HIDDEN.test(node.value))
         node.type = Scalar.QUOTE_DOUBLE;
     },

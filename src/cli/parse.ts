@@ -1,6 +1,7 @@
 /**
- * The values of options: text in, value out, or a commander InvalidArgumentError that says what was
- * expected (exit code 2). Nothing here looks at the environment except `$PORT`, which is handed in.
+ * Parsers for command-line option values. Each returns the parsed value, or throws a commander
+ * `InvalidArgumentError` that says what was expected (exit code 2). The only environment variable
+ * used is `$PORT`, which the caller passes in.
  */
 
 import { InvalidArgumentError } from 'commander';
@@ -16,7 +17,7 @@ import { INSTANCE_STATES, type InstanceState, TLS_PROTOCOLS } from '../model/ins
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../model/node.js';
 import { nameProblem, pathProblem } from '../model/path.js';
 
-/** For programs. */
+/** Machine-readable output formats. */
 export type DataFormat = 'json' | 'yaml';
 
 export type Output = 'table' | 'wide' | 'name' | DataFormat;
@@ -25,7 +26,10 @@ export function isDataFormat(output: Output): output is DataFormat {
   return output === 'json' || output === 'yaml';
 }
 
-/** The text itself, unless there is a problem with it: then what was expected is said. */
+/**
+ * Creates a parser that returns valid text unchanged, and otherwise throws an error that says what
+ * was expected.
+ */
 function textWithout(
   problemIn: (text: string) => string | undefined,
   expected: (problem: string) => string,
@@ -44,7 +48,7 @@ export function parseDurationOption(text: string): number {
   return ms;
 }
 
-/** For what repeats or ends something: nothing must not take no time. */
+/** Parses a duration for an interval or a timeout. It must be above zero and fit in a timer. */
 export function parseSpanOption(text: string): number {
   const ms = parseDurationOption(text);
   if (ms === 0) throw new InvalidArgumentError('Expected a duration above 0: 500ms, 10s, 2m.');
@@ -70,10 +74,13 @@ export const parseName = textWithout(
   (problem) => `Expected one name, as in web: ${problem}.`,
 );
 
-/** Where callers reach a server: a name or an IP address, alone. */
+/** Parses the host at which callers reach a server: a DNS name or an IP address, without a port. */
 export const parseHost = textWithout(addressProblem, (problem) => `Expected a host: ${problem}.`);
 
-/** Where callers reach a server that listens elsewhere. */
+/**
+ * Parses the advertised address of a server, for when callers must use a different address than it
+ * listens on.
+ */
 export const parseAdvertised = textWithout(
   (text) => {
     const place = advertisedPlace(text);
@@ -100,7 +107,10 @@ export function parseEndpoints(text: string): string[] {
   );
 }
 
-/** `auto`: a free one is picked. A literal $PORT is for places without a shell to expand it. */
+/**
+ * Parses a port number, or `auto` to pick a free port. A literal `$PORT` is read from the
+ * environment, for launchers that have no shell to expand it.
+ */
 export function parsePort(text: string, environment: NodeJS.ProcessEnv): number | 'auto' {
   if (text === 'auto') return 'auto';
   const digits = text === '$PORT' ? (environment.PORT ?? '') : text;
@@ -119,7 +129,10 @@ export function parseTag(text: string, earlier: Texts = {}): Record<string, stri
   return { ...earlier, [text.slice(0, equals)]: text.slice(equals + 1) };
 }
 
-/** Collects repeated `--field key=value` of a service, each one that its callers heed. */
+/**
+ * Collects repeated `--field key=value` service settings. Each key must be a known load balancing
+ * setting or start with `x-`.
+ */
 export function parseField(text: string, earlier: Texts = {}): Record<string, string> {
   const fields = parseTag(text, earlier);
   const name = text.slice(0, text.indexOf('='));
@@ -189,7 +202,7 @@ export function parseInstanceName(text: string): InstanceName {
   return { service, id };
 }
 
-/** Collects several, each once. */
+/** Collects repeated SERVICE/ID arguments, dropping duplicates. */
 export function parseInstanceNames(
   text: string,
   earlier: readonly InstanceName[] = [],
@@ -208,13 +221,16 @@ export const parsePath = textWithout(
   (problem) => `Expected a path, as in /services/web: ${problem}.`,
 );
 
-/** For a name that is completed by digits, the last part may be empty. */
+/**
+ * Parses the path of a node to create. The last segment may be empty, because a sequential node
+ * gets digits appended to its name.
+ */
 export const parseNewPath = textWithout(
   (text) => pathProblem(text, true),
   (problem) => `Expected a path, as in /locks/a: ${problem}.`,
 );
 
-/** As shown (0x14c), or the same number in decimal. */
+/** Parses a session ID, in hexadecimal as the CLI displays it (0x14c) or in decimal. */
 export function parseSessionId(text: string): number {
   const id = /^(?:0x[0-9a-f]{1,14}|\d{1,16})$/i.test(text) ? Number(text) : 0;
   if (id > 0 && Number.isSafeInteger(id)) return id;
@@ -226,7 +242,7 @@ export function parseVersion(text: string): number {
   throw new InvalidArgumentError('Expected a version: a whole number, 0 or more.');
 }
 
-/** Of a value, as `rollcall tree history` shows it. */
+/** Parses the revision of a node's value, as `rollcall tree history` displays it. */
 export function parseRevision(text: string): number {
   const revision = /^\d{1,16}$/.test(text) ? Number(text) : 0;
   if (revision > 0 && Number.isSafeInteger(revision)) return revision;
@@ -239,10 +255,13 @@ export function parseSizeOption(text: string): number {
   throw new InvalidArgumentError('Expected a size above 0: 500, 64K, 10M, 1G.');
 }
 
-/** Ten years: who says more means forever, and calendars end. */
+/**
+ * Maximum finite duration: ten years. Anything longer should be `forever`, and could overflow the
+ * range of dates.
+ */
 const SPAN_MS_MAX = 3_650 * 86_400_000;
 
-/** Milliseconds. */
+/** Parses a duration into milliseconds, or accepts the word `forever`. */
 export function parseSpan(text: string): number | 'forever' {
   if (text === 'forever') return text;
   const ms = parseDuration(text);
@@ -258,7 +277,10 @@ const LETTERS: readonly (readonly [string, number])[] = [
   ['a', ADMIN],
 ];
 
-/** Collects repeated SCHEME:ID:PERMISSIONS. Ids may hold colons, as addresses and digests do. */
+/**
+ * Collects repeated SCHEME:ID:PERMISSIONS ACL entries. The ID may contain colons, as IPv6 addresses
+ * and digests do.
+ */
 export function parseAclEntry(text: string, earlier: readonly AclEntry[] = []): AclEntry[] {
   const first = text.indexOf(':');
   const last = text.lastIndexOf(':');
@@ -276,7 +298,7 @@ export function parseAclEntry(text: string, earlier: readonly AclEntry[] = []): 
   ];
 }
 
-/** In ZooKeeper's order: cdrwa. */
+/** Formats permission bits as letters in ZooKeeper's order: cdrwa. */
 function describePermissions(permissions: number): string {
   return LETTERS.filter(([, bit]) => (permissions & bit) !== 0)
     .map(([letter]) => letter)
@@ -296,7 +318,7 @@ export type CheckTarget =
       readonly type: 'grpc';
       readonly host: string;
       readonly port: number;
-      /** Empty: the server as a whole. */
+      /** The gRPC service name to check. An empty name checks the overall health of the server. */
       readonly service: string;
     };
 
@@ -308,7 +330,9 @@ const CHECK_FORMS = 'http(s)://…, tcp://HOST:PORT, grpc://HOST:PORT[/service],
 
 const OWN_PLACE = /^(?::(\d{1,5}))?(\/\S*)?$/;
 
-/** undefined: no form that is known. */
+/**
+ * Parses a health check target. Returns undefined if the text matches none of the supported forms.
+ */
 export function parseCheckPlan(text: string): CheckPlan | undefined {
   const own = OWN_PLACE.exec(text);
   if (own !== null) return text === '' ? undefined : ownPlan(own[1], own[2]);
@@ -316,7 +340,10 @@ export function parseCheckPlan(text: string): CheckPlan | undefined {
   return target === undefined ? undefined : () => target;
 }
 
-/** Another port of the same instance is taken to speak plain HTTP. */
+/**
+ * Creates an HTTP check relative to the instance's own address. A check on a different port is
+ * assumed to use plain HTTP.
+ */
 function ownPlan(port: string | undefined, path = '/'): CheckPlan | undefined {
   if (port !== undefined && !isPort(Number(port))) return undefined;
   return (instance) => {

@@ -1,4 +1,7 @@
-/** The commands, assembled. Building it loads no server, no SDK and no gRPC: help is instant. */
+/**
+ * Assembles the `rollcall` command tree. Building it does not load the server, the SDK or gRPC, so
+ * help appears instantly.
+ */
 import { resolve } from 'node:path';
 import { type Help, Option } from 'commander';
 import { DEFAULT_CA } from '../client/find-endpoints.js';
@@ -11,7 +14,10 @@ import { parseEndpoints } from './parse.js';
 
 type Add = (program: Command) => void;
 
-/** Each is loaded when it is wanted: a process runs one of them, and all together take longer to load than it to run. */
+/**
+ * Lazy loaders for the commands, by help group. A process runs only one command, and loading all of
+ * them would take longer than running it.
+ */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>>>>> = {
   'Run:': {
     serve: async () => (await import('./commands/serve.js')).addServe,
@@ -64,15 +70,24 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>
   },
 };
 const NAMES = new Set(Object.values(GROUPS).flatMap(Object.keys));
-/** Before any command they ask about all of them. */
+/**
+ * Help flags. Before any command name they request the top-level help, which needs all commands
+ * loaded.
+ */
 const HELP = ['--help', '-h'];
-/** They ask no member: their settings of TLS are those of the member itself. */
+/**
+ * Commands that do not connect to a cluster as a client. Their TLS flags configure the member
+ * itself.
+ */
 const MEMBERS_OWN = new Set(['serve', 'config']);
-/** Where the terminal does not say. */
+/** Width of the help text when the terminal does not report its width. */
 const HELP_WIDTH = 80;
 const HELP_TERMS = { showGlobalOptions: true, sortOptions: false };
 
-/** With all commands, or with the one that was typed. `line`: without the program's own name. */
+/**
+ * Builds the CLI program. Loads only the command that `args` names, or all commands if it names
+ * none. `args` excludes the program name.
+ */
 export async function createProgram(
   line: readonly string[] = process.argv.slice(2),
 ): Promise<Command> {
@@ -96,7 +111,8 @@ export async function createProgram(
     program.commandsGroup(title);
     for (const add of adds) add(program);
   }
-  // Commands that compare and set have a --version of their own: ours stands before any command.
+  // Compare-and-set commands have their own `--version` option, so the global `--version` applies
+  // only before the command name.
   if (typed < 0 || line.lastIndexOf('--version') <= typed) program.version(VERSION);
   adviseHelp(program);
   program.examples([
@@ -108,19 +124,25 @@ export async function createProgram(
   return program;
 }
 
-/** A wrong line is answered with the help of the command that it is for. */
+/** Makes a usage error in this command or any subcommand point to that command's `--help`. */
 function adviseHelp(command: Command): void {
   command.showHelpAfterError(`  hint: run \`${nameOf(command)} --help\``);
   for (const child of command.commands) adviseHelp(child);
 }
 
-/** Whatever else asks for help (completion, documents) is given all of it. */
+/**
+ * Formats the short help that `--help` prints by default. Other consumers of the help, such as
+ * shell completion and the docs generator, get the full version.
+ */
 function formatShort(command: Command, { helpWidth = HELP_WIDTH }: Help): string {
   const short = Object.assign(new ShortHelp(), { ...HELP_TERMS, helpWidth });
   return short.formatHelp(command, short);
 }
 
-/** −1 when no command was named first, or none that there is: then all are wanted. */
+/**
+ * Returns the index of the command name in the arguments. Returns -1 if there is no known command
+ * or a help flag precedes it; all commands are loaded in that case.
+ */
 function placeOfCommand(line: readonly string[]): number {
   const at = firstWord(line);
   const isNamed =
@@ -128,7 +150,10 @@ function placeOfCommand(line: readonly string[]): number {
   return isNamed ? at : -1;
 }
 
-/** In the environment, where every client of this process finds them, and the programs that it starts. */
+/**
+ * Adds the TLS, token, namespace and context options. Their values are stored in environment
+ * variables, so that every client in this process and its child processes picks them up.
+ */
 function addCredentials(program: Command): void {
   const flagged = new Set<string>();
   const say = (variable: string, value: string): void => {
@@ -154,7 +179,7 @@ function addCredentials(program: Command): void {
     .on('option:key', set('ROLLCALL_KEY'))
     .on('option:token-file', (path: string) => {
       say('ROLLCALL_TOKEN_FILE', resolve(path));
-      // It would be shown in place of the file's.
+      // Clear ROLLCALL_TOKEN, which would otherwise take precedence over the token file.
       say('ROLLCALL_TOKEN', '');
     })
     .on('option:insecure', () => say('ROLLCALL_INSECURE', 'true'))
@@ -162,7 +187,8 @@ function addCredentials(program: Command): void {
     .on('option:context', (name: string) => say('ROLLCALL_CONTEXT', name))
     .hook('preAction', (_, { parent }) => {
       const { ROLLCALL_CONTEXT: name } = process.env;
-      // A flag counts more than a context, and a context that a flag names more than the environment.
+      // Precedence: a flag overrides the context. A context selected by `--context` overrides
+      // environment variables, but one selected by ROLLCALL_CONTEXT does not.
       const isKept = (variable: string): boolean =>
         flagged.has('ROLLCALL_CONTEXT') ? flagged.has(variable) : Boolean(process.env[variable]);
       if (name && parent?.name() !== 'context') useContext(name, isKept);

@@ -1,4 +1,7 @@
-/** Settings of a service, its split among them, changed by commands while others may change them, too. */
+/**
+ * Reads and updates the settings of a service, including its traffic split. Updates use
+ * compare-and-set, because other clients may change the settings concurrently.
+ */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { route } from '../catalog/routing.js';
@@ -23,12 +26,15 @@ import { noSuchService } from './hints/not-found.js';
 
 export type Settings = Pick<ServiceSettingsView, 'policy' | 'minimumHealthy' | 'fields'>;
 
-/** From one member. `admin.service` asks all, to count subscribers, and waits a second for one that hangs. */
+/**
+ * Reads a service's settings from a single member. `admin.service` would query all members to count
+ * subscribers, and wait a second for one that hangs.
+ */
 export async function readSettings(client: Client, service: string): Promise<ServiceSettingsView> {
   return settingsOf(await client.get(servicePath(service)));
 }
 
-/** The same, where a service that does not exist ends the command. */
+/** Reads a service's settings, and fails the command if the service does not exist. */
 export async function requireSettings(
   client: Client,
   service: string,
@@ -39,17 +45,25 @@ export async function requireSettings(
 }
 
 interface Change {
-  /** Asked again for what others have made of them. What it throws ends the command. */
+  /**
+   * Computes the new settings. It is called again after a conflicting write. An error that it
+   * throws fails the command.
+   */
   readonly change: (settings: Settings) => Settings;
   readonly reason?: string | undefined;
-  /** Only if they have it. */
+  /** If set, the update applies only when the settings are at this version. */
   readonly version?: number | undefined;
 }
 
-/** Others may change the settings at the same time; after this many attempts the command gives up. */
+/**
+ * Maximum number of compare-and-set attempts when other clients change the settings concurrently.
+ */
 const ATTEMPTS_MAX = 10;
 
-/** Read, change, write if nobody else did meanwhile; otherwise all over again. Nothing is written where nothing differs. */
+/**
+ * Updates a service's settings with a read-modify-write loop that retries on version conflicts.
+ * Skips the write if nothing changes.
+ */
 export async function changeSettings(
   client: Client,
   { service, settings }: Pick<ServiceDetails, 'service' | 'settings'>,
@@ -80,7 +94,7 @@ export interface Served {
   readonly service: string;
   readonly settings: ServiceSettingsView;
   readonly instances: readonly Instance[];
-  /** Those that timed out, whether they are among the instances or not. */
+  /** The instances that timed out, whether or not they are also listed in `instances`. */
   readonly suspects: readonly RememberedSuspect[];
 }
 
@@ -93,13 +107,17 @@ export async function readServed(client: Client, service: string): Promise<Serve
   return { service, settings, instances, suspects };
 }
 
-/** What the split is to be, after what it is: throws an Exit that says why it cannot. Undefined: there is to be none. */
+/**
+ * Computes the new split from the current one, or returns undefined to remove the split. Throws an
+ * `Exit` with the reason if the change is not possible.
+ */
 export type Next = (served: Served, before: Split | undefined) => Split | undefined;
 
 export function settingsWith(served: Served, settings: Settings, next: Next): Settings {
   const split = next(served, splitOf(settings));
   const fields: Record<string, string> = { ...settings.fields };
-  // Where a rollout stood says nothing of another split.
+  // Drop the rollout fields too, because the progress of a rollout does not apply to a different
+  // split.
   for (const name of [...SPLIT, ...ROLLOUT]) delete fields[name];
   const { policy, minimumHealthy } = settings;
   return { policy, minimumHealthy, fields: { ...fields, ...(split && fieldsOf(split)) } };
@@ -114,15 +132,20 @@ export async function changeSplit(
   return (await changeSettings(client, served, { change, reason })).after;
 }
 
-/** Who is in the share of a version stays there while it changes; the first of the next version are others. */
+/**
+ * Returns an update that gives the version `TAG=VALUE` the given weight. The same version keeps its
+ * seed, so its users stay on it as the weight changes. A new version gets a new seed, so that
+ * different users receive it first.
+ */
 export function shareOf(wanted: string, weight: number): Next {
   const at = wanted.indexOf('=');
   const version = { tag: wanted.slice(0, at), value: wanted.slice(at + 1) };
   return (served, before) => {
     if (before?.tag === version.tag && before.value === version.value) return { ...before, weight };
     const split = { ...version, weight, seed: newSeed() };
-    // At 0 it is said before the first server comes, who would have users at once.
-    // A version with only suspects needs a confirmation instead (`suspectRisk`).
+    // Weight 0 is allowed without instances: operators set it before the first instance registers,
+    // which would otherwise get traffic immediately. A version that has only suspects needs a
+    // confirmation instead (`describeSuspectRisk`).
     if (weight > 0 && onlySuspects(served, split, 'new') === 0) checkServed(served, split);
     if (before !== undefined) checkSettled(served, before, split);
     return split;
@@ -133,7 +156,7 @@ export const newSeed = (): string => randomUUID().slice(0, 8);
 
 const NAMED_MAX = 5;
 
-/** Somebody has to serve the users who get it. */
+/** Throws unless the new version of the split has a healthy instance to serve its users. */
 export function checkServed({ service, instances }: Served, split: Split): void {
   const its = instances.filter((each) => isOfNew(each, split));
   if (its.some(isHealthy)) return;
@@ -149,13 +172,17 @@ export function checkServed({ service, instances }: Served, split: Split): void 
     const near = nearNames(wanted, names);
     throw new Failure(`${message}${describeNear(near)}`, see);
   }
-  // Most often the next version, which has not been started: the present one is no advice.
+  // The tag most likely names the next version, which is not running yet, so do not suggest the
+  // current version as a correction.
   const named = others.slice(0, NAMED_MAX).join(', ') + (others.length > NAMED_MAX ? ', …' : '');
   const first = `start one first, and before that say \`rollcall split ${service} ${wanted} --weight 0\`, so that nobody gets it yet`;
   throw new Failure(`${message}; its servers have ${named}`, first);
 }
 
-/** The number of suspects of a side that could be served; 0 if the side has a healthy instance. */
+/**
+ * Returns the number of suspects that could be served on one side of the split, or 0 if that side
+ * has a healthy instance.
+ */
 function onlySuspects({ instances, suspects }: Served, split: Split, side: Side): number {
   const all = [...instances, ...suspects.map(({ instance }) => instance)];
   const own = all.filter((instance) => sideOf(instance, split) === side);
@@ -196,7 +223,10 @@ export function end(served: Served, split?: Split): undefined {
   checkSettled(served, split);
 }
 
-/** Servers from which a split keeps all users away must not get them because it ends. `next`: whom it keeps from them from then on. */
+/**
+ * Throws if ending the split would send traffic to instances that it currently keeps idle. `next`
+ * is the split that replaces it, if any; the instances of that split's new version are exempt.
+ */
 function checkSettled({ service, instances }: Served, split: Split, next?: Split): void {
   const { sides, idle } = route(instances, split);
   const [name, { weight }] = [nameOf(split), split];
@@ -214,7 +244,8 @@ function checkSettled({ service, instances }: Served, split: Split, next?: Split
   if (unused.length === 0) return;
   const who = `${count(unused.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
   const message = `${who} would get calls again: ${unused.map(({ id }) => id).join(', ')}`;
-  // Who asks for the next version may know nothing of the one before.
+  // An operator who requests the next version may not know about the previous split, so describe
+  // it.
   const why = `${weight === 0 ? 'nobody gets' : 'all users have'} ${name}`;
   const said = next === undefined ? message : `${nameOf(next)} has to wait: ${why}, and ${message}`;
   throw new Failure(said, `stop ${unused.length === 1 ? 'it' : 'them'} first`);

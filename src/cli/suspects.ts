@@ -1,4 +1,7 @@
-/** Explains the suspects of a service, by the rule that the leader applies. Pure. */
+/**
+ * Explains why the suspects of a service are or are not served, using the same rule as the leader.
+ * All functions are pure.
+ */
 
 import { splitOf } from '../catalog/split.js';
 import { type SuspectPolicy, selectSuspects } from '../catalog/suspects.js';
@@ -8,7 +11,10 @@ import { isHealthy } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { Served } from './settings.js';
 
-/** The instances that callers see once the leader has applied `policy`. Holds are ignored. */
+/**
+ * Returns the instances that callers see once the leader has applied `policy`. Ignores the leader's
+ * temporary holds on suspects.
+ */
 export function instancesUnder(served: Served, policy: SuspectPolicy): readonly Instance[] {
   const ids = new Set(served.suspects.map(({ instance }) => instance.id));
   const others = served.instances.filter(({ id }) => !ids.has(id));
@@ -16,7 +22,10 @@ export function instancesUnder(served: Served, policy: SuspectPolicy): readonly 
   return [...others, ...selectSuspects(others, suspects, policy)];
 }
 
-/** Says what timed out, whether and why the suspect is served, and until when it is remembered. */
+/**
+ * Returns lines that explain what timed out, whether and why the suspect is served, and how long it
+ * is retained.
+ */
 export function describeSuspect(suspect: RememberedSuspect, served: Served, now: number): string[] {
   const { source, timedOutAt, timeoutMs, expiresAt } = suspect;
   const timeout = `${describeAgo(timedOutAt, now)}, after ${describeDuration(timeoutMs)}`;

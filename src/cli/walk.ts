@@ -1,8 +1,9 @@
-/** Reads children and subtrees page by page: as much is held at a time as one page. */
+/** Paginated listing of children and subtrees. Only one page is in memory at a time. */
 import type { Client, TreeNode } from '../client/index.js';
 
 /**
- * The children of a node by name, without their data. `recursive`: the node itself and everything below, parents first.
+ * Yields the children of a node in name order, without their data. With `recursive`, yields the
+ * node itself and all its descendants, parents first.
  */
 export async function* nodesBelow(
   client: Client,
@@ -17,7 +18,7 @@ export async function* nodesBelow(
   } while (after !== undefined);
 }
 
-/** The first of what comes in pages. */
+/** Collects up to `limit` items from an async iterable, without fetching further pages. */
 export async function takeFirst<T>(source: AsyncIterable<T>, limit = Infinity): Promise<T[]> {
   const taken: T[] = [];
   if (limit === 0) return taken;

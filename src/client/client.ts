@@ -1,7 +1,8 @@
 /**
- * The client: one connection for its own calls, watches and discoveries, one for each session and each
- * kind of registration, all over the same links to the cluster. Closing it deregisters, closes sessions
- * and ends every iterator; nothing of it survives.
+ * The `Client` implementation. It uses one logical connection for its own calls, watches and
+ * discovery views, and one for each session and each kind of registration. All of them share the
+ * same channels to the cluster. Closing the client deregisters its instances, closes its sessions
+ * and ends every iterator, leaving nothing running.
  */
 import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
@@ -47,7 +48,9 @@ import { Registrations } from './registration/registrations.js';
 import type * as api from './types.js';
 import { NodeValue } from './value.js';
 
-/** The edges of a client, replaced in tests. */
+/**
+ * The client's external dependencies (network, clock, randomness), which tests replace with fakes.
+ */
 export interface ClientParts {
   readonly endpoints: Endpoints;
   readonly open: ChannelFactory;
@@ -58,7 +61,7 @@ export interface ClientParts {
   readonly machine: Machine;
 }
 
-/** What all that it does is made of. */
+/** The dependencies, configuration and shared connections that all parts of the client use. */
 interface Own extends ClientParts, ClientTerms {
   readonly links: Links;
   readonly connect: (session: SessionPlan) => Connection;
@@ -71,7 +74,7 @@ const DEFAULT_SESSION: SessionPlan = {
   isLazy: true,
 };
 
-/** So many callers can be told apart. */
+/** Number of distinct random seeds for subsetting. */
 const CALLERS = 2 ** 32;
 
 export class RollcallClient extends TreeCalls implements api.Client {
@@ -84,14 +87,18 @@ export class RollcallClient extends TreeCalls implements api.Client {
   readonly #sessions = new Set<Connection>();
   readonly #unheard = new UnheardSessions();
   readonly #discoveries: OpenViews;
-  /** By chance, for no name is sure to be its own: processes share a host, an image, a label. All views take the same part of a service. */
+  /**
+   * This client's subsetting seed. It is random because no name is reliably unique: processes can
+   * share a host, image or label. All views use the same seed, so they select the same subset of a
+   * service.
+   */
   #caller: number | undefined;
   readonly #calls: CallBook;
   readonly #late = (what: string, trouble?: unknown) =>
     notInTime(what, this.#own.links.cutOffBy, trouble);
   readonly #onAbort = (): void => void this.close();
   readonly #unlisten: (() => void) | undefined;
-  /** Aborts when it closes. */
+  /** Aborted when the client closes. */
   readonly #over = new AbortController();
   #closed: Promise<void> | undefined;
 
@@ -203,7 +210,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return createElection(this.#recipes, path);
   }
 
-  // ---- The roll ----
+  // ---- Service catalog ----
 
   services(options: api.CallOptions = {}): Promise<readonly api.ServiceSummary[]> {
     return readServices(this.#own, options);
@@ -303,7 +310,9 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return this.#questions.ask(question, options);
   }
 
-  /** Who answers, and where all members are, as they tell clients. */
+  /**
+   * Returns the responding member's endpoint and the advertised client addresses of all members.
+   */
   async #askCluster(options: api.CallOptions): Promise<Cluster> {
     const { answer, endpoint } = await this.#askMembers(options);
     return { endpoint, members: answer.members.map(({ address }) => address) };
@@ -325,7 +334,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     };
   }
 
-  /** The catalog stands where it stands, whatever the root. */
+  /** Watches an absolute path. Catalog paths ignore the client's `root` prefix. */
   #watch(path: string, options: TreeWatchOptions): TreeWatch {
     return new TreeWatch(this.#own.connection.watches, path, options);
   }
@@ -351,7 +360,10 @@ export class RollcallClient extends TreeCalls implements api.Client {
   }
 }
 
-/** The nodes that wait stand below it, so it cannot be the root. */
+/**
+ * Validates the path of a lock, semaphore or election. Waiters are created as its children, so it
+ * cannot be the root.
+ */
 function checkLine(path: string): void {
   const wrong = typeof path === 'string' ? pathProblem(path) : 'path must be a string';
   const problem = path === ROOT ? 'it must not be the root' : wrong;
@@ -359,14 +371,17 @@ function checkLine(path: string): void {
     throw invalid(`path of a lock, a semaphore or an election: ${problem}`);
 }
 
-/** It looks at nothing but itself. */
+/** Per-member timeout for the Status RPC, which the member serves from local state. */
 const STATUS_MS_MAX = 1_000;
-/** It asks the others first. */
+/**
+ * Per-member timeout for the Members RPC, which takes longer because the member first queries its
+ * peers.
+ */
 const MEMBERS_MS_MAX = 2_000;
 
 /**
- * A session as its owner sees it: the tree's calls, with ephemeral nodes by default, and a signal that
- * aborts when the session is lost or closed.
+ * The public `Session` object. It offers the node operations, creates ephemeral nodes by default,
+ * and has a signal that aborts when the session is lost or closed.
  */
 export class OwnSession extends TreeCalls implements api.Session {
   readonly #connection: Connection;
@@ -429,7 +444,10 @@ export class OwnSession extends TreeCalls implements api.Session {
   }
 }
 
-/** Resolves when the session is open; otherwise it is closed and the reason thrown. */
+/**
+ * Waits until the session is open. On failure or timeout, closes the connection and throws the
+ * cause.
+ */
 async function opened(
   connection: Connection,
   { time, timeoutMs, signal }: LimitTerms & { readonly timeoutMs: number },

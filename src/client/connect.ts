@@ -1,4 +1,7 @@
-/** How a client comes to be: its endpoints, named or found, and the parts that it works with. */
+/**
+ * Creates a client: resolves its endpoints, whether given or auto-detected, and wires up its
+ * dependencies.
+ */
 import { join } from 'node:path';
 import { systemTime } from '../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
@@ -19,7 +22,18 @@ import { type ClientTerms, clientTerms } from './options.js';
 import { thisMachine } from './registration/address/interfaces.js';
 import type { Client, ClientOptions } from './types.js';
 
-/** Connects lazily: at the first call. `endpoints`: HOST:PORT, several also separated by commas. */
+/**
+ * Creates a client for a Rollcall cluster. The client connects lazily, on its first call.
+ *
+ * @param endpoints Member addresses as HOST:PORT, in an array or a comma-separated string. If
+ *   omitted, they are detected from the environment.
+ * @throws RollcallError with code INVALID_ARGUMENT if the endpoints or options are invalid.
+ * @example
+ * ```ts
+ * await using client = connect('10.0.0.1:8655,10.0.0.2:8655');
+ * await client.ready();
+ * ```
+ */
 export function connect(
   endpoints?: string | readonly string[],
   options: ClientOptions = {},
@@ -41,7 +55,8 @@ export function connect(
     machine: thisMachine,
   };
   const { cacheDir, namespace } = terms;
-  // A folder for each namespace: services of two may have the same name.
+  // Use a separate cache directory for each namespace, because service names are only unique within
+  // one.
   const folder = cacheDir && join(cacheDir, asNamespace(namespace || namespaceOfToken(source)));
   return new RollcallClient(parts, { ...terms, cacheDir: folder });
 }

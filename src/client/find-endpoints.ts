@@ -1,9 +1,10 @@
 /**
- * Where a client that was told nothing looks for its cluster: the environment, the file of a local cluster
- * in this directory or one above it, and last the default port on this machine. Loads nothing of gRPC.
+ * Finds the cluster's endpoints when none are given. It tries the environment, then a local
+ * cluster's endpoint file in the current directory or an ancestor, then the default port on
+ * localhost. This file does not import gRPC.
  *
- * A folder above may be anybody's (/tmp is): a file is believed as git and ssh believe theirs, when it is ours alone to
- * write.
+ * An ancestor directory such as /tmp may belong to anyone. As in git and ssh, a file is trusted
+ * only if no other user can write to it.
  */
 import { lstatSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -13,7 +14,10 @@ const ENDPOINT_DEFAULT = '127.0.0.1:8655';
 const FOLDER = '.rollcall';
 const WRITABLE_BY_OTHERS = 0o022;
 
-/** HOST:PORT, several separated by commas. `tell` hears why a file was not believed. */
+/**
+ * Returns the endpoints as comma-separated HOST:PORT values. `warn` is called with the reason if an
+ * endpoint file is not trusted.
+ */
 export function findEndpoints(tell: (reason: string) => void = () => {}): string {
   const fromEnvironment = process.env.ROLLCALL_ENDPOINTS;
   if (fromEnvironment !== undefined && fromEnvironment.trim() !== '') return fromEnvironment;
@@ -42,7 +46,10 @@ function readText(path: string): string | undefined {
   }
 }
 
-/** A link counts with what it leads to: either may be somebody else's. */
+/**
+ * Returns why a path is untrusted, or undefined if it is safe. For a symlink, both the link and its
+ * target are checked, because either may belong to another user.
+ */
 function doubtAbout(path: string): string | undefined {
   const own = ownUsers();
   if (own === undefined) return undefined;
@@ -52,7 +59,10 @@ function doubtAbout(path: string): string | undefined {
   return (mode & WRITABLE_BY_OTHERS) === 0 ? undefined : `others may write to ${path}`;
 }
 
-/** This one, root, and behind sudo who called it. Undefined: a system without such users. */
+/**
+ * Returns the trusted UIDs: the current user, root, and the invoking user under sudo. Returns
+ * undefined on systems without UIDs.
+ */
 function ownUsers(): readonly number[] | undefined {
   const uid = process.getuid?.();
   if (uid === undefined) return undefined;
@@ -60,10 +70,13 @@ function ownUsers(): readonly number[] | undefined {
   return [uid, 0, caller];
 }
 
-/** In the place of a file: the CAs that Node.js trusts by itself. */
+/** Special CA value that selects Node.js's default trust store instead of a file. */
 export const DEFAULT_CA = 'default';
 
-/** ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY: paths of PEM files, or their texts. Undefined: no TLS is wanted. */
+/**
+ * Reads TLS options from ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY, each a PEM file path or PEM
+ * text. Returns undefined if none is set.
+ */
 export function findTls(): TlsOptions | undefined {
   const { ROLLCALL_CA: ca, ROLLCALL_CERT: certificate, ROLLCALL_KEY: key } = process.env;
   if (!ca && !certificate && !key) return undefined;

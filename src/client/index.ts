@@ -1,4 +1,6 @@
-/** The public surface of the SDK, listed by hand. Importing it opens nothing. */
+/**
+ * Public entry point of the SDK, with explicitly listed exports. Importing it opens no connections.
+ */
 
 export type { AuditAction, DepartureReason, ValueAction } from '../model/audit-records.js';
 export type { ErrorCode, ErrorOptions, ErrorReason, FailureOutcome } from '../model/errors.js';

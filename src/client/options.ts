@@ -1,6 +1,6 @@
 /**
- * What a client was given, made whole: defaults in, nonsense refused by the name of its option, so that
- * nothing of it turns into a strange failure much later.
+ * Validates the client options and applies defaults. An invalid option is rejected immediately with
+ * an error that names it, so that it does not cause a confusing failure later.
  */
 import { hostname } from 'node:os';
 import { basename, resolve } from 'node:path';
@@ -15,26 +15,30 @@ import { RECONNECT_BACKOFF } from './core/time.js';
 import { check, checkOptions, checkText } from './core/validate.js';
 import type { ClientLogger, ClientOptions, RetryPolicy, TlsOptions } from './types.js';
 
+/** Validated client configuration with all defaults applied. See `ClientOptions` for the fields. */
 export interface ClientTerms extends Pick<ClientOptions, 'token' | 'insecure' | 'signal'> {
   readonly timeoutMs: number;
   readonly learnMembers: boolean;
   readonly failFast: boolean;
   readonly label: string;
   readonly root: Root;
-  /** Empty: that of the token, or the default one. */
+  /** The namespace. If empty, the token's namespace or the default namespace is used. */
   readonly namespace: string;
   readonly zone: string | undefined;
   readonly backoff: Backoff;
-  /** `false`: none, whatever the environment says. */
+  /** TLS options. `false` disables TLS regardless of the environment. */
   readonly tls: TlsOptions | false | undefined;
-  /** Absolute. */
+  /** Absolute path of the disk cache directory, if one is configured. */
   readonly cacheDir: string | undefined;
   readonly log: ClientLogger;
 }
 
 const TIMEOUT_MS_DEFAULT = 5_000;
 
-/** Throws INVALID_ARGUMENT. */
+/**
+ * Validates the options of `connect` and applies defaults. Throws INVALID_ARGUMENT if an option is
+ * invalid.
+ */
 export function clientTerms(options: ClientOptions): ClientTerms {
   checkOptions('connect', options);
   const { timeoutMs = TIMEOUT_MS_DEFAULT, learnMembers = true, failFast = false } = options;
@@ -130,7 +134,10 @@ function isText(value: unknown): boolean {
   return typeof value === 'string' && value !== '';
 }
 
-/** Cut by characters, so that it stays text. */
+/**
+ * Returns the default client label. It is truncated by whole characters, so that it stays valid
+ * Unicode.
+ */
 function defaultLabel(): string {
   const program = basename(process.argv[1] ?? process.title);
   const characters = [...`${program} pid ${process.pid} on ${hostname()}`.toWellFormed()];

@@ -1,6 +1,6 @@
 /**
- * The public vocabulary of the SDK, in a few files. It holds no code; values are plain and immutable,
- * and every failure is a RollcallError.
+ * Re-exports all public types of the SDK. These files contain no runtime code. Values are plain and
+ * immutable, and every failure is a RollcallError.
  */
 export type * from './api/access.js';
 export type * from './api/admin.js';

@@ -1,7 +1,8 @@
 /**
- * One node's value as its reader's own type, in memory. Invariant: what was known is kept until the log tells
- * another value or an end, or a quorum confirms that there is none: a member that is behind, or a connection
- * that is lost, empties nothing. Data that is no value changes nothing either, and is reported.
+ * Implements `Client.value`: a node's parsed data, cached in memory. Invariant: the last known
+ * value is kept until a committed change replaces or deletes it, or a quorum read confirms that it
+ * is absent. A lagging member or a lost connection never clears it. Data that fails to parse is
+ * reported and leaves the value unchanged.
  */
 
 import type { Time } from '../lib/environment.js';
@@ -22,9 +23,9 @@ export interface ValueHost {
   readonly time: Time;
   readonly log: api.ClientLogger;
   watch(path: string, signal: AbortSignal | undefined): TreeWatch;
-  /** Linearizable. */
+  /** Reads the node with a linearizable read. */
   read(path: string): Promise<TreeNode | undefined>;
-  /** Of what was waited for in vain. */
+  /** Creates the error for a wait that timed out. */
   readonly late: (what: string) => RollcallError;
 }
 
@@ -40,13 +41,16 @@ export class NodeValue<T> implements api.Value<T> {
   readonly #question: QuorumRead<TreeNode | undefined>;
   readonly #snapshots = new StateCell<api.ValueSnapshot<T>>({ ...NOTHING, state: 'PENDING' });
   #told: Omit<api.ValueSnapshot<T>, 'state'> = NOTHING;
-  /** What the value, or the problem, was made of; undefined: there is no such node. */
+  /**
+   * The raw data that the current value or parse error came from, or undefined if the node does not
+   * exist.
+   */
   #data: Uint8Array | undefined;
-  /** Whose the revisions are. */
+  /** The cluster epoch that the revisions belong to. */
   #history: string | undefined;
   #isKnown = false;
   #isStale = false;
-  /** A member's snapshot has no such node; a quorum is asked before that is believed. */
+  /** True if a member's snapshot lacks the node and a quorum read has not yet confirmed that. */
   #isDoubted = false;
   #currentAtMs: number;
   #failure: RollcallError | undefined;
@@ -154,7 +158,8 @@ export class NodeValue<T> implements api.Value<T> {
   }
 
   #onEvent(event: api.WatchEvent): void {
-    // It is let in. That nobody leads says nothing of that.
+    // Any event but `stale` proves that access is granted. `stale` only means that there is no
+    // leader.
     if (event.type !== 'stale') this.#lockedOut.over();
     switch (event.type) {
       case 'snapshot':
@@ -178,7 +183,10 @@ export class NodeValue<T> implements api.Value<T> {
     }
   }
 
-  /** Another cluster: its node may say the same by another revision. */
+  /**
+   * Resets state for a new cluster epoch, where the node may have the same data at a different
+   * revision.
+   */
   #startOver(history: string | undefined): void {
     this.#history = history;
     this.#data = undefined;
@@ -192,7 +200,10 @@ export class NodeValue<T> implements api.Value<T> {
     this.#question.ask();
   }
 
-  /** A node that is there is told by the watch, which has yet to come so far. */
+  /**
+   * Handles the confirming quorum read. If the node exists, the watch delivers it once it has
+   * caught up.
+   */
   #onRead(node: TreeNode | undefined): boolean {
     if (node === undefined && this.#isDoubted) this.#takeNone(this.#told.revision);
     return !this.#isDoubted;
@@ -204,7 +215,7 @@ export class NodeValue<T> implements api.Value<T> {
     this.#know();
   }
 
-  /** The same data is the same value. */
+  /** Applies a node's data. Unchanged data is not parsed again, so the value keeps its identity. */
   #take({ data, stat }: TreeNode): void {
     const isSame = this.#data !== undefined && Buffer.compare(data, this.#data) === 0;
     if (!isSame) this.#told = this.#parsed(data, stat.modifyRevision);

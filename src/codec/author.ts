@@ -1,6 +1,6 @@
 /**
- * Who somebody is, as the log holds it, and who wrote a value, and why, as the row of its node does. Mostly it is the same few,
- * again and again: what stands for one of them is made once.
+ * Encodes client identities for log entries, and the author of a value (actor and reason) for node
+ * rows. The same few values recur constantly, so their encoded and decoded forms are cached.
  */
 
 import { broughtIn } from '../admission/fair-share.js';
@@ -9,22 +9,22 @@ import type { Author } from '../model/audit-records.js';
 import { AUTHOR_CHARACTERS_MAX, IDENTITIES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { ByteReader, ByteWriter, isSameBytes } from './byte-buffer.js';
 
-/** A character takes up to three. */
+/** Maximum encoded size of an actor name. A character takes up to three bytes in UTF-8. */
 const WHO_BYTES_MAX = 3 * AUTHOR_CHARACTERS_MAX;
 
-/** In the place of an author: nobody asks for the past of that node. */
+/** The empty author encoding, used for nodes whose value history is not recorded. */
 export const NO_AUTHOR = new Uint8Array(0);
 
-/** With its bytes. */
+/** An author together with its encoded bytes. */
 export interface KnownAuthor extends Author {
   readonly bytes: Uint8Array;
 }
 
-/** By the identity that stands for somebody who says nothing else. */
+/** Cached authors by identity, for clients that declare neither a name nor a reason. */
 const known = new Map<string, KnownAuthor>();
 const KNOWN_MAX = 1_000;
 
-/** `said`: what somebody calls himself, and why he does it. */
+/** Combines the name and reason that a client declared with its authenticated identity. */
 export function authorOf(said: Author, identities: readonly string[]): KnownAuthor {
   const shown = mostTelling(identities);
   if (!isNobody(said)) return named(said, shown);
@@ -36,7 +36,10 @@ export function authorOf(said: Author, identities: readonly string[]): KnownAuth
   return author;
 }
 
-/** What says most of him. */
+/**
+ * Returns the most specific identity of a client, preferring any other identity over its IP
+ * address.
+ */
 function mostTelling(identities: readonly string[]): string {
   if (identities.length < 2) return identities[0] ?? '';
   const brought = broughtIn(identities);
@@ -54,13 +57,19 @@ function named({ actor, reason }: Author, shown: string): KnownAuthor {
   return { ...author, bytes: encodedAuthor(author) };
 }
 
-/** Readers of a value may not see what its writer's password can be guessed from. */
+/**
+ * Removes the password hash from a digest identity, so that readers of a value cannot brute-force
+ * its writer's password.
+ */
 function withoutDigest(identity: string): string {
   const [scheme, name] = identity.split(':', 2);
   return scheme === 'digest' ? `${scheme}:${name}` : identity;
 }
 
-/** Who, then why up to the end. */
+/**
+ * Encodes an author as the length-prefixed actor, followed by the reason up to the end of the
+ * bytes.
+ */
 export function encodedAuthor(author: Author | undefined): Uint8Array {
   if (author === undefined) return NO_AUTHOR;
   const writer = new ByteWriter(32);
@@ -69,14 +78,20 @@ export function encodedAuthor(author: Author | undefined): Uint8Array {
   return writer.finish();
 }
 
-/** Whoever says of himself who acts and why, at the end of a command; nothing where he does not. */
+/**
+ * Appends the client's declared actor and reason to the end of a command. Writes nothing if both
+ * are empty.
+ */
 export function writeBy(by: Author | undefined, writer: ByteWriter): void {
   if (by === undefined || isNobody(by)) return;
   writer.text(by.actor);
   writer.text(by.reason);
 }
 
-/** Throws `DecodeError`. */
+/**
+ * Reads the optional actor and reason at the end of a command. Throws `DecodeError` on malformed
+ * input.
+ */
 export function readBy(reader: ByteReader): Author | undefined {
   if (reader.remaining === 0) return undefined;
   const by = { actor: reader.text(TEXT_BYTES_MAX), reason: reader.text(TEXT_BYTES_MAX) };
@@ -87,7 +102,10 @@ function isNobody({ actor, reason }: Author): boolean {
   return actor === '' && reason === '';
 }
 
-/** Throws `DecodeError`. */
+/**
+ * Reads the author of a node row, or returns undefined if it has none. Throws `DecodeError` on
+ * malformed input.
+ */
 export function readAuthor(reader: ByteReader): Author | undefined {
   const length = reader.varint();
   if (length === 0) return undefined;
@@ -98,10 +116,13 @@ export function readAuthor(reader: ByteReader): Author | undefined {
   return { actor, reason: reader.rawText(rest) };
 }
 
-/** The last that was found to be one: rows that follow each other were mostly written by the same. */
+/** The last author bytes that passed validation. Consecutive rows usually have the same author. */
 let sound: Uint8Array = NO_AUTHOR;
 
-/** Passes by what `readAuthor` takes, and refuses what it refuses, for a tenth of the price. */
+/**
+ * Validates and skips an encoded author. It accepts and rejects the same input as `readAuthor`, at
+ * a tenth of the cost.
+ */
 export function checkAuthor(reader: ByteReader): void {
   const block = reader.block();
   if (block.length === 0 || isSameBytes(block, sound)) return;
@@ -111,7 +132,7 @@ export function checkAuthor(reader: ByteReader): void {
   sound = block.slice();
 }
 
-/** Where the reason begins. */
+/** Returns the offset at which the reason starts in an encoded author. */
 export function endOfWho(author: Uint8Array): number {
   const first = author[0] ?? 0;
   return first < 0x80 ? 1 + first : 2 + (first & 0x7f) + 0x80 * author[1]!;
@@ -124,9 +145,12 @@ interface KnownList {
   readonly identities: readonly string[];
 }
 
-/** A list has one place among these, where the next of the same place follows it. A power of two. */
+/**
+ * Number of slots in the direct-mapped cache of identity lists. A colliding list replaces the
+ * previous one. Must be a power of two.
+ */
 const PLACES = 1024;
-/** Longer ones are rare. */
+/** Maximum encoded size of a cached identity list. Longer lists are rare. */
 const LIST_BYTES_MAX = 128;
 const knownLists: (KnownList | undefined)[] = Array.from({ length: PLACES });
 
@@ -146,7 +170,10 @@ export function readIdentities(reader: ByteReader): readonly string[] {
   return identities;
 }
 
-/** Names that differ mostly differ at their end. */
+/**
+ * Hashes only the length and the last eight bytes of an identity list, because names usually differ
+ * at the end.
+ */
 function placeOfList(bytes: Uint8Array): number {
   let place = bytes.length;
   for (let at = Math.max(0, bytes.length - 8); at < bytes.length; at++)

@@ -1,41 +1,62 @@
 /**
- * What a service may set by name: how its callers balance, with defaults and ranges, how many instances it is to have, and
- * the split between two versions. For callers and members alike: a member refuses what nobody would heed, for it would look as if it was in force. Pure.
+ * Schema and validation of the named fields in service settings: load balancing options with their
+ * defaults and ranges, the expected instance count, and the traffic split. Callers and members
+ * share it. A member rejects unknown fields, because a setting that no caller honors would appear
+ * to be in force. Pure.
  */
 
 import { describeNear, nearNames } from '../lib/did-you-mean.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
 import { SERVICE_POLICIES } from '../model/settings.js';
 
-/** Default, least and most. */
+/** The default, minimum and maximum of a numeric setting. */
 export type Span = readonly [fallback: number, min: number, max: number];
 
 const COUNT_MAX = 1_000_000;
 const MS_MAX = 86_400_000;
 const PERCENT_MAX = 100;
-/** They are a list that is searched. */
+/**
+ * Maximum number of circuit breaker probes. It is small because the probes are stored in a list
+ * that is searched linearly.
+ */
 const PROBES_MAX = 100;
-/** It is hashed for each call, and sent with each report of calls. */
+/**
+ * Maximum length of a split's seed, which is hashed for each call and sent with each call report.
+ */
 const SEED_LENGTH_MAX = 64;
 export const ROLES_MAX = 16;
 
 export const ON = 'on';
 export const OFF = 'off';
-/** Whatever else callers should know: nobody here reads it. */
+/**
+ * The prefix of application-defined fields, which Rollcall passes to callers without interpreting
+ * them.
+ */
 const OWN = 'x-';
-/** How many instances are to be UP. With fewer the service is short of them. */
+/**
+ * The field that holds the expected number of UP instances. With fewer, the service is reported as
+ * below expected.
+ */
 export const EXPECTED = 'expected';
 /** How long a suspect is remembered, in milliseconds. 0 turns suspects off. */
 export const SUSPECT_TIMEOUT = 'suspectTimeoutMs';
 const SUSPECT_TIMEOUT_SPAN: Span = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
-/** The new version, its share of the users, and who is in it first (`catalog/split.ts`): all three, or none. */
+/**
+ * The fields of a traffic split: the new version's tag, its percentage of users, and the hash seed
+ * (`catalog/split.ts`). Either all three are set or none.
+ */
 export const SPLIT = ['split.tag', 'split.weight', 'split.seed'] as const;
 
-/** Requests, failures, client errors, and the median in microseconds. */
+/**
+ * Pattern of a call summary: requests, failures, client errors and the median latency in
+ * microseconds, separated by slashes.
+ */
 const SUMMARY = '\\d{1,15}(/\\d{1,15}){3}';
 const LIMIT = /^(off|\d{1,3}(\.\d\d?)?)$/;
 
-/** Where a rollout stands, as it writes it itself (`catalog/rollout.ts`). */
+/**
+ * The fields in which a rollout stores its own state (`catalog/rollout.ts`), with their formats.
+ */
 const ROLLOUT_FIELDS = {
   'rollout.split': /./s,
   'rollout.state': /^(running|paused|done|returned)$/,
@@ -65,7 +86,10 @@ const BREAKER = {
   probes: [3, 1, PROBES_MAX],
 } as const;
 
-/** Of a group, as `ejection.maxPercent`; `own` stands without one. */
+/**
+ * The ranges of the numeric settings by group, as in `ejection.maxPercent`. Settings in the group
+ * `own` have no prefix.
+ */
 export const SPANS = {
   own: {
     overprovisioning: [140, 100, 1_000],
@@ -94,10 +118,10 @@ export const SPANS = {
   },
 } as const satisfies Readonly<Record<string, Readonly<Record<string, Span>>>>;
 
-/** What the weight of a split must be. */
+/** Describes a valid split weight, for error messages. */
 export const SHARE = 'a number from 0 to 100 with at most two decimals';
 
-/** What a subset must be. */
+/** Describes a valid subset size, for error messages. */
 export const WHOLE = `a whole number from 0 to ${COUNT_MAX}`;
 
 type Problem = (value: string) => string | undefined;
@@ -137,14 +161,20 @@ const FIELDS: ReadonlyMap<string, Problem> = new Map([
 
 export const FIELD_NAMES: readonly string[] = [...FIELDS.keys()];
 
-/** Why a service may not name this policy; empty leaves it to its callers. */
+/**
+ * Returns an error message if the load balancing policy is unknown. An empty name is valid and
+ * leaves the choice to the callers.
+ */
 export function policyProblem(name: string): string | undefined {
   if (name === '' || SERVICE_POLICIES.includes(name)) return undefined;
   const near = describeNear(nearNames(name, SERVICE_POLICIES));
   return `there is no policy ${name}${near || `: it is one of ${SERVICE_POLICIES.join(', ')}`}`;
 }
 
-/** Why a service may not set this, with the name that was meant. */
+/**
+ * Returns an error message if a settings field has an invalid value or an unknown name. For an
+ * unknown name, it suggests similar ones.
+ */
 export function fieldProblem(name: string, value: string): string | undefined {
   if (name.startsWith(OWN) && name.length > OWN.length) return undefined;
   const problem = FIELDS.get(name);
@@ -156,7 +186,7 @@ export function fieldProblem(name: string, value: string): string | undefined {
   return `there is no field ${name}${near || `; one of your own begins with ${OWN}, as ${OWN}${name}`}`;
 }
 
-/** 0: nobody has said, or it cannot be read. */
+/** Returns the expected instance count, or 0 if the field is unset or malformed. */
 export function expectedOf(fields: Readonly<Record<string, string>>): number {
   const value = fields[EXPECTED];
   return value !== undefined && isCount(value) ? Number(value) : 0;
@@ -192,7 +222,10 @@ function isSwitch(value: string): string | undefined {
   return value === ON || value === OFF ? undefined : `${ON} or ${OFF}`;
 }
 
-/** Any names of roles: which there are the instances say. */
+/**
+ * Validates the `failover` setting. Any role names are accepted, because the instances define which
+ * roles exist.
+ */
 function failoverProblem(value: string): string | undefined {
   const roles = value.split(',');
   const isFit = roles.length <= ROLES_MAX && roles.every((role) => role.trim() !== '');

@@ -1,12 +1,16 @@
 /**
- * A growing byte writer and a bounded byte reader, shared by all codecs. Integers are LEB128 varints up to
- * 2^53 - 1, blocks and texts carry their length first. The reader never reads past its end and never
- * allocates more than its input justifies: whatever does not fit throws `DecodeError`, which `decodeWith`
- * turns into `undefined`. Views that the reader returns share the input's memory.
+ * A growable byte writer and a bounds-checked byte reader, shared by all codecs. Integers are
+ * LEB128 varints up to 2^53 - 1, and blocks and strings are length-prefixed. The reader never reads
+ * past its end and never allocates more than its input size justifies. Malformed input throws
+ * `DecodeError`, which `decodeWith` turns into `undefined`. Views returned by the reader share the
+ * input's memory.
  */
 import { assert } from '../lib/assert.js';
 
-/** Thrown by `ByteReader` and the `read…` functions on bad input; never leaves `codec` unless a reader is used bare. */
+/**
+ * Thrown by `ByteReader` and the `read…` functions on malformed input. It escapes `codec` only if a
+ * caller uses a reader directly.
+ */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError';
 }
@@ -15,11 +19,14 @@ const UTF8_ENCODER = new TextEncoder();
 /** `ignoreBOM` keeps a leading U+FEFF, so that text survives a round trip byte for byte. */
 const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Up to this length a loop over characters beats the call into the engine's encoder. */
+/** Up to this string length, encoding in a loop is faster than calling `TextEncoder`. */
 const SHORT_TEXT = 32;
-/** And into its decoder: a longer text made letter by letter is a chain that somebody has to flatten. */
+/**
+ * Up to this length, decoding in a loop is faster than calling `TextDecoder`. Longer concatenations
+ * produce a rope string that V8 must flatten later.
+ */
 const SHORT_READ_TEXT = 8;
-/** Up to this length a loop beats the call into the engine that copies. */
+/** Up to this length, copying bytes in a loop is faster than `Uint8Array.set`. */
 const SHORT_RAW = 24;
 const TWO_32 = 0x1_0000_0000;
 
@@ -35,12 +42,15 @@ export class ByteWriter {
     return this.#length;
   }
 
-  /** What was written so far, or since it was `start` long: a view, valid until `clear`. */
+  /**
+   * Returns a view of the bytes written from offset `start` on. The view is valid until `clear` is
+   * called.
+   */
   finish(start = 0): Uint8Array {
     return this.#bytes.subarray(start, this.#length);
   }
 
-  /** Forgets what was written and keeps the memory; earlier views are overwritten by what comes next. */
+  /** Resets the writer and keeps its buffer. Later writes overwrite the views returned earlier. */
   clear(): void {
     this.#length = 0;
   }
@@ -69,7 +79,7 @@ export class ByteWriter {
     this.u8(value ? 1 : 0);
   }
 
-  /** An integer in [0, 2^53). */
+  /** Writes an integer in [0, 2^53) as a varint. */
   varint(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, 'varint outside [0, 2^53)');
     this.#reserve(8);
@@ -88,7 +98,7 @@ export class ByteWriter {
     this.#length = at;
   }
 
-  /** The bytes alone; the reader must know how many. */
+  /** Writes bytes without a length prefix. The reader must know their length. */
   raw(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     if (bytes.length > SHORT_RAW) this.#bytes.set(bytes, this.#length);
@@ -96,24 +106,24 @@ export class ByteWriter {
     this.#length += bytes.length;
   }
 
-  /** Length, then the bytes. */
+  /** Writes the length, then the bytes. */
   block(bytes: Uint8Array): void {
     this.varint(bytes.length);
     this.raw(bytes);
   }
 
-  /** Length in bytes, then UTF-8. The caller has refused lone surrogates. */
+  /** Writes the byte length, then the UTF-8 text. The caller must have rejected lone surrogates. */
   text(text: string): void {
     if (text.length > SHORT_TEXT || !this.#asciiText(text)) this.block(UTF8_ENCODER.encode(text));
   }
 
-  /** How many there are, then each. */
+  /** Writes the number of strings, then each string. */
   texts(texts: readonly string[]): void {
     this.varint(texts.length);
     for (const text of texts) this.text(text);
   }
 
-  /** UTF-8 alone; the reader must know how many bytes. */
+  /** Writes UTF-8 text without a length prefix. The reader must know its byte length. */
   rawText(text: string): void {
     if (text.length > SHORT_TEXT || !this.#asciiAt(text, 0)) this.raw(UTF8_ENCODER.encode(text));
   }
@@ -124,7 +134,10 @@ export class ByteWriter {
     return this.#asciiAt(text, 1);
   }
 
-  /** Advances over `skip` bytes that are already set and the text, unless it is not all ASCII. */
+  /**
+   * Writes ASCII text after `skip` bytes that are already filled in, and advances past both.
+   * Returns false without advancing if the text is not ASCII.
+   */
   #asciiAt(text: string, skip: number): boolean {
     this.#reserve(skip + text.length);
     const start = this.#length + skip;
@@ -170,7 +183,7 @@ export class ByteReader {
     throw new DecodeError(reason);
   }
 
-  /** Refuses trailing bytes. */
+  /** Throws `DecodeError` if unread bytes remain. */
   expectEnd(): void {
     if (this.#offset !== this.#end) this.fail('trailing bytes');
   }
@@ -190,14 +203,14 @@ export class ByteReader {
     return viewOf(this.#bytes).getFloat64(this.#advance(8), true);
   }
 
-  /** Exactly 0 or 1: a value has one encoding only. */
+  /** Reads a boolean. Only 0 and 1 are accepted, so that each value has exactly one encoding. */
   bool(): boolean {
     const value = this.u8();
     if (value > 1) this.fail('boolean neither 0 nor 1');
     return value === 1;
   }
 
-  /** An integer in [0, 2^53), in its shortest encoding. */
+  /** Reads a varint in [0, 2^53). Only the shortest encoding is accepted. */
   varint(): number {
     const at = this.#offset;
     const first = at < this.#end ? this.#bytes[at]! : 0x80;
@@ -206,7 +219,10 @@ export class ByteReader {
     return first;
   }
 
-  /** Most are short: the first four bytes are taken as the engine's fastest kind of number. */
+  /**
+   * Reads a multi-byte varint. Most are short, so the first four bytes are decoded with V8's fast
+   * small-integer arithmetic.
+   */
   #longVarint(): number {
     const bytes = this.#bytes;
     const last = Math.min(this.#offset + 4, this.#end);
@@ -237,7 +253,7 @@ export class ByteReader {
     return this.fail('varint above 2^53 - 1');
   }
 
-  /** A view on what was read since this offset. */
+  /** Returns a view of the bytes read since the given offset. */
   since(offset: number): Uint8Array {
     return this.#bytes.subarray(offset, this.#offset);
   }
@@ -246,11 +262,11 @@ export class ByteReader {
     this.#advance(length);
   }
 
-  /** Passes numbers by, which have to be as `varint` takes them. */
+  /** Skips `count` varints, applying the same validation as `varint`. */
   skipVarints(count: number): void {
     const bytes = this.#bytes;
     for (let left = count; left > 0; left--) {
-      // Up to seven bytes can hold no number that is too large.
+      // A varint of up to seven bytes cannot exceed 2^53 - 1.
       const last = Math.min(this.#offset + 7, this.#end);
       let at = this.#offset;
       while (at < last && bytes[at]! >= 0x80) at++;
@@ -259,27 +275,33 @@ export class ByteReader {
     }
   }
 
-  /** A number of things that take at least `bytesEach` bytes each: bounded by what is left. */
+  /**
+   * Reads an element count, and rejects it if the remaining input cannot hold that many elements of
+   * `bytesEach` bytes.
+   */
   count(bytesEach = 1): number {
     const value = this.varint();
     if (value * bytesEach > this.remaining) this.fail('count exceeds the input');
     return value;
   }
 
-  /** A view on the next `length` bytes. */
+  /** Returns a view of the next `length` bytes. */
   raw(length: number): Uint8Array {
     const start = this.#advance(length);
     return this.#bytes.subarray(start, start + length);
   }
 
-  /** A view on a block, at most `bytesMax` long. */
+  /** Returns a view of a length-prefixed block of at most `bytesMax` bytes. */
   block(bytesMax = Number.MAX_SAFE_INTEGER): Uint8Array {
     const length = this.varint();
     if (length > bytesMax) this.fail('block too long');
     return this.raw(length);
   }
 
-  /** Strict UTF-8: overlong forms, surrogates and cut sequences are refused. */
+  /**
+   * Reads length-prefixed strict UTF-8. Overlong forms, surrogates and truncated sequences are
+   * rejected.
+   */
   text(bytesMax = Number.MAX_SAFE_INTEGER): string {
     return this.#decodeText(this.block(bytesMax));
   }
@@ -313,7 +335,10 @@ export class ByteReader {
   }
 }
 
-/** Made when needed: few values have a fixed width, and a view costs more than a small message. */
+/**
+ * Creates a `DataView` on demand. Few values are fixed-width, and creating a view costs more than
+ * encoding a small message.
+ */
 function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -328,7 +353,10 @@ function maybeAscii(bytes: Uint8Array): string | undefined {
   return text;
 }
 
-/** Runs one `read…` function over all of `bytes`; `undefined` when they are not exactly one such value. */
+/**
+ * Decodes all of `bytes` with the given read function. Returns `undefined` unless they contain
+ * exactly one valid value.
+ */
 export function decodeWith<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T | undefined {
   return tryRead(new ByteReader(bytes), (reader) => {
     const value = read(reader);
@@ -337,7 +365,10 @@ export function decodeWith<T>(bytes: Uint8Array, read: (reader: ByteReader) => T
   });
 }
 
-/** Runs one `read…` function; `undefined` on bad input, with the reader left somewhere inside it. */
+/**
+ * Calls a read function and returns `undefined` on malformed input, leaving the reader at an
+ * unspecified position.
+ */
 export function tryRead<T>(reader: ByteReader, read: (reader: ByteReader) => T): T | undefined {
   try {
     return read(reader);
@@ -347,7 +378,10 @@ export function tryRead<T>(reader: ByteReader, read: (reader: ByteReader) => T):
   }
 }
 
-/** For what is no secret: the time it takes says where they differ. Names that differ mostly differ at their end. */
+/**
+ * Compares two byte arrays from the end, where names usually differ. It is not constant-time, so do
+ * not use it for secrets.
+ */
 export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = a.length - 1; i >= 0; i--) if (a[i] !== b[i]) return false;

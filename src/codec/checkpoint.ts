@@ -1,4 +1,7 @@
-/** A checkpoint on its way to a disk or another member: its head, and its rows in pieces. Total. */
+/**
+ * Encodes checkpoints for transfer to a backup file or another member: a header, then rows in
+ * chunks. The decoders never throw.
+ */
 import { type History, historyToken, parseHistory } from '../model/cluster-epoch.js';
 import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { CheckpointMeta, CheckpointRow } from '../model/raft-log.js';
@@ -32,7 +35,7 @@ export function encodeRows(rows: readonly CheckpointRow[]): Uint8Array {
   return writer.finish();
 }
 
-/** Views on the input. */
+/** Decodes a chunk of checkpoint rows. The keys and values are views of the input. */
 export function decodeRows(bytes: Uint8Array): CheckpointRow[] | undefined {
   return decodeWith(bytes, (reader) => {
     const rows: CheckpointRow[] = [];
@@ -43,12 +46,12 @@ export function decodeRows(bytes: Uint8Array): CheckpointRow[] | undefined {
 }
 
 export interface BackupHead {
-  /** What its operator calls the cluster. */
+  /** The configured cluster name. */
   readonly cluster: string;
   readonly history: History;
-  /** Name of the member that gave it. */
+  /** The name of the member that produced the backup. */
   readonly member: string;
-  /** When, by that member's clock: milliseconds since 1970. */
+  /** When the backup was taken, in Unix milliseconds by that member's clock. */
   readonly takenMs: number;
   readonly meta: CheckpointMeta;
 }

@@ -1,7 +1,7 @@
 /**
- * Every kind of command and what it is made of: writer, reader and checks of a new one follow from its line here, and which of its
- * fields begin with the root of a namespace.
- * Changes of nodes, which are nearly all of the log, are written by hand instead (`codec/operation.ts`).
+ * The field schema of every command kind. A command's encoder, decoder and validation are derived
+ * from its entry here, as is the set of fields that get a namespace root prefix. Node writes, which
+ * make up most of the log, have hand-written codecs instead (`codec/operation.ts`).
  */
 import { RULE_KINDS } from '../model/access.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
@@ -14,7 +14,7 @@ import * as field from './fields.js';
 import { RULE, RULE_NAME } from './rule.js';
 import { layout } from './struct.js';
 
-/** Not the type. */
+/** The fields of a rejected outcome, except for its `type` discriminant. */
 export const REFUSED = {
   code: field.oneOf(...REFUSAL_CODES),
   position: {
@@ -30,11 +30,17 @@ const REFUSAL = layout<Omit<Refused, 'type'>>(REFUSED);
 
 const { ACL, COUNT, FLAG, NAME, PATH, TEXT, VERSION } = field;
 const SERVICE = { ...NAME };
-/** A leader says itself in which namespace that is. */
+/**
+ * An already qualified path, for commands that the leader proposes itself. No namespace root is
+ * added to it.
+ */
 const FULL_PATH = { ...PATH, problem: fullPathProblem };
 const FULL_SERVICE = { ...NAME, problem: fullNameProblem };
 
-/** What is another's under the same name in another namespace. */
+/**
+ * The field types that are scoped to a namespace, each with the function that prefixes it with the
+ * namespace root.
+ */
 const PLACED = new Map<unknown, (root: string, value: string) => string>([
   [PATH, fullPath],
   [SERVICE, fullName],
@@ -44,7 +50,7 @@ type NodeKind = 'create' | 'set' | 'delete' | 'transact';
 export type NodeCommand = Extract<CommandBody, { readonly kind: NodeKind }>;
 export type OtherCommand = Exclude<CommandBody, NodeCommand>;
 
-/** Revisions and ids are numbers to the log. */
+/** The field codecs of a command body. Branded revisions and ids are encoded as plain numbers. */
 type Fields<Body> = {
   readonly [Name in Exclude<keyof Body, 'kind'>]: field.Field<
     Body[Name] extends number ? number : Body[Name]
@@ -54,7 +60,10 @@ type Table = {
   readonly [Kind in OtherCommand['kind']]: Fields<Extract<CommandBody, { readonly kind: Kind }>>;
 };
 
-/** Append only: the position of a kind is its number in the log, and its fields stand there in this order. */
+/**
+ * Append only: the position of a command kind is its numeric code in the log, and its fields are
+ * encoded in the listed order.
+ */
 const FIELDS: Table = {
   openSession: {
     secretHash: field.SECRET_HASH,
@@ -170,7 +179,10 @@ export function fieldsProblem(body: OtherCommand): string | undefined {
   return undefined;
 }
 
-/** With full paths and names (`model/namespace.ts`). */
+/**
+ * Returns the command with its paths and service names prefixed by the namespace root
+ * (`model/namespace.ts`).
+ */
 export function placedFields(body: OtherCommand, root: string): OtherCommand {
   const values: Record<string, unknown> = { ...body };
   for (const { name, place } of fieldsOf.get(body.kind)!)

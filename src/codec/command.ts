@@ -1,9 +1,11 @@
 /**
- * A log entry of the state machine: the cluster version that it was written under, kind, origin, session, the
- * sender's identities, then the body. Whoever does not know that version must not read on: ask `versionNeeded`
- * first. Decoding is total: bytes that are not exactly one valid command give `undefined`. Every entry of every
- * member passes here, so there is no closure and no copy on the way: decoded data are views on the entry, and whoever keeps them
- * copies them. The body was encoded once, by the door that received it.
+ * Codec for state machine log entries. An entry holds the cluster version it was written under, the
+ * command kind, origin, session and sender identities, and then the body. A member that does not
+ * support that version must not decode the entry, so call `getRequiredVersion` first. Decoding
+ * never throws: it returns `undefined` unless the bytes are exactly one valid command. This is a
+ * hot path on every member, so it avoids closures and copies: decoded data are views of the entry,
+ * and callers that retain them must copy them. The body is encoded once, by the protocol adapter
+ * that received the request.
  */
 import { assert } from '../lib/assert.js';
 import { FIRST_VERSION, KNOWN_VERSION } from '../model/cluster-version.js';
@@ -43,13 +45,16 @@ import {
 } from './fields.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
 
-/** Beside the number of the kind: the envelope ends with a namespace. */
+/** Flag in the command kind byte: the envelope ends with a namespace. */
 const IN_NAMESPACE = 0x80;
-/** In the same byte: `Envelope.hidesSuspects`. */
+/** Flag in the command kind byte that encodes `Envelope.hidesSuspects`. */
 const HIDES_SUSPECTS = 0x40;
 const KIND_MASK = 0x3f;
 
-/** Appends one entry: the envelope, then a body that `encodeBody` made. `version`: the cluster's at this time. */
+/**
+ * Appends one log entry: the envelope, then a body produced by `encodeBody`. `version` is the
+ * current cluster version.
+ */
 export function encodeCommand(
   envelope: Envelope,
   body: Uint8Array,
@@ -61,14 +66,17 @@ export function encodeCommand(
   writer.raw(body);
 }
 
-/** The cluster version that one must know to read the entry at `start`. A kind that this build lacks is of a newer one. */
+/**
+ * Returns the cluster version required to read the entry at `start`. An unknown command kind
+ * implies a version newer than this build supports.
+ */
 export function versionNeeded(bytes: Uint8Array, start = 0): number {
   const version = bytes[start] ?? FIRST_VERSION;
   const isKnown = ((bytes[start + 1] ?? 0) & KIND_MASK) < COMMAND_KINDS.length;
   return isKnown ? version : Math.max(version, KNOWN_VERSION + 1);
 }
 
-/** The cluster version that holds from this command on, where it is `version` before. */
+/** Returns the cluster version in force from this command on, given the `version` before it. */
 export function versionRaised(body: CommandBody, version: number): number {
   return body.kind === 'raiseVersion' || body.kind === 'upgrade' ? body.version : version;
 }
@@ -88,7 +96,7 @@ function writeEnvelope(writer: ByteWriter, envelope: Envelope): void {
   if (namespace !== undefined) writer.text(namespace);
 }
 
-/** The command that exactly fills `bytes`; its data are views on them. */
+/** Decodes a command that exactly fills `bytes`. Its data fields are views of `bytes`. */
 export function decodeCommand(bytes: Uint8Array): Command | undefined {
   try {
     return readCommand(bytes);
@@ -108,12 +116,16 @@ function readCommand(bytes: Uint8Array): Command {
   if (problem !== undefined) reader.fail(problem);
   if (versionRaised(body, bytes[0]!) !== bytes[0]) reader.fail('raised unseen');
   if (body.kind === 'refuse') return { envelope, body, bodyHash: body.bodyHash };
-  // Nothing is sent again under the same seq where there is none, and a megabyte takes milliseconds.
+  // A request without a sequence number is never deduplicated, so skip the hash, which takes
+  // milliseconds per megabyte.
   const bodyHash = envelope.seq === 0 ? 0 : hashBody(envelope.kind, bytes, bodyStart);
   return { envelope, body, bodyHash };
 }
 
-/** The envelope alone, for an entry whose body may not be readable; `undefined` when it is not either. */
+/**
+ * Decodes only the envelope, for an entry whose body may be unreadable. Returns `undefined` if the
+ * envelope is malformed too.
+ */
 export function peekEnvelope(bytes: Uint8Array): Envelope | undefined {
   try {
     return readEnvelope(new ByteReader(bytes));
@@ -123,7 +135,10 @@ export function peekEnvelope(bytes: Uint8Array): Envelope | undefined {
   }
 }
 
-/** Throws `DecodeError`; leaves the reader at the body. */
+/**
+ * Reads the envelope and leaves the reader at the start of the body. Throws `DecodeError` on
+ * malformed input.
+ */
 function readEnvelope(reader: ByteReader): Envelope {
   if (reader.u8() === 0) reader.fail('written under no version');
   const kindByte = reader.u8();
@@ -134,7 +149,7 @@ function readEnvelope(reader: ByteReader): Envelope {
   const seq = reader.varint();
   const ackedSeq = reader.varint();
   const identities = readIdentities(reader);
-  // Two literals: a spread would slow down every write of a ZooKeeper client.
+  // Use two object literals, because a spread would slow down every write from a ZooKeeper client.
   const envelope: Envelope =
     (kindByte & HIDES_SUSPECTS) === 0
       ? { kind, origin, session, epoch, seq, ackedSeq, identities }
@@ -153,7 +168,10 @@ function readOrigin(reader: ByteReader): Origin {
   return { member, boot, number: reader.varint() };
 }
 
-/** FNV-1a over the kind and the body: tells a retry from another request with the same seq. */
+/**
+ * Computes FNV-1a over the command kind and body. The hash distinguishes a retry from a different
+ * request with the same sequence number.
+ */
 export function hashBody(kind: CommandKind, bytes: Uint8Array, start = 0): number {
   let hash = Math.imul(0x811c_9dc5 ^ COMMAND_KINDS.indexOf(kind), 0x0100_0193);
   for (let i = start; i < bytes.length; i++) hash = Math.imul(hash ^ bytes[i]!, 0x0100_0193);
@@ -162,7 +180,10 @@ export function hashBody(kind: CommandKind, bytes: Uint8Array, start = 0): numbe
 
 const MEMBER_ID = /^[0-9a-f]{16}$/;
 
-/** The few members of a cluster come again and again; a cache spares parsing and making their text. */
+/**
+ * A cached member id in binary and text form. The same few ids recur in every entry, so the cache
+ * avoids repeated parsing and formatting.
+ */
 interface KnownMember {
   readonly high: number;
   readonly low: number;
@@ -172,7 +193,7 @@ const KNOWN_MAX = 8;
 const known: KnownMember[] = [];
 let nextKnown = 0;
 
-/** Eight raw bytes. */
+/** Writes a member id as eight raw bytes. */
 export function writeMemberId(member: MemberId, writer: ByteWriter): void {
   const { high, low } = known.find((one) => one.id === member) ?? parseMemberId(member);
   writer.u32(high);
@@ -205,11 +226,17 @@ function hex32(value: number): string {
   return value.toString(16).padStart(8, '0');
 }
 
-/** Bodies stand side by side: memory of its own would cost a small one more than its encoding. */
+/**
+ * Size of the pooled buffer that encoded bodies share. Allocating a buffer per small body would
+ * cost more than encoding it.
+ */
 const SHARED_BYTES = 64 * 1024;
 let shared = new ByteWriter(SHARED_BYTES);
 
-/** The bytes are the caller's, to be kept until they are in the log: until then those beside them stay too. */
+/**
+ * Encodes a command body into the shared pool. The caller may hold the bytes until they are in the
+ * log; doing so also retains the rest of the pool buffer.
+ */
 export function encodeBody(body: CommandBody): Uint8Array {
   if (shared.length >= SHARED_BYTES / 2) shared = new ByteWriter(SHARED_BYTES);
   const start = shared.length;
@@ -230,7 +257,10 @@ function writeBody(body: CommandBody, writer: ByteWriter): void {
   }
 }
 
-/** Checks shape and sizes; what a value may be is `bodyProblem`'s. Throws `DecodeError`. */
+/**
+ * Decodes a command body, checking only its structure and sizes; `findBodyError` validates the
+ * values. Throws `DecodeError` on malformed input.
+ */
 export function decodeBody(kind: CommandKind, reader: ByteReader): CommandBody {
   switch (kind) {
     case 'create':
@@ -244,7 +274,7 @@ export function decodeBody(kind: CommandKind, reader: ByteReader): CommandBody {
   }
 }
 
-/** INVALID_ARGUMENT or TOO_LARGE, or undefined when the body may be proposed. */
+/** Returns an INVALID_ARGUMENT or TOO_LARGE error, or undefined if the body may be proposed. */
 export function validateBody(body: CommandBody): RollcallError | undefined {
   const problem = bodyProblem(body);
   if (problem === undefined) return undefined;
@@ -252,7 +282,9 @@ export function validateBody(body: CommandBody): RollcallError | undefined {
   return new RollcallError(tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT', problem);
 }
 
-/** Why nobody can be these: entries of the log have room for so many. */
+/**
+ * Returns an error message if the identities exceed the count or size that a log entry can hold.
+ */
 export function identitiesProblem(identities: readonly string[]): string | undefined {
   if (identities.length > IDENTITIES_MAX)
     return `${identities.length} identities, ${IDENTITIES_MAX} is the limit`;
@@ -263,7 +295,7 @@ export function identitiesProblem(identities: readonly string[]): string | undef
   return undefined;
 }
 
-/** Why the body may not be applied. */
+/** Returns an error message if the command body is invalid and must not be applied. */
 function bodyProblem(body: CommandBody): string | undefined {
   switch (body.kind) {
     case 'create':

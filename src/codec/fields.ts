@@ -1,6 +1,7 @@
 /**
- * The kinds of value that commands are made of: how each stands in the log, and what it may be. Readers check shape
- * and size and throw `DecodeError`; what a value means is the tree's.
+ * Codecs for the field types that commands consist of: how each is encoded in the log, and which
+ * values are valid. Readers check structure and size and throw `DecodeError`. The state machine
+ * interprets the values.
  */
 import { PORT_MAX, parseIpRange } from '../lib/net/address.js';
 import type { Author } from '../model/audit-records.js';
@@ -28,7 +29,7 @@ import { readAcl, writeAcl } from './operation.js';
 export interface Field<Value> {
   readonly write: (writer: ByteWriter, value: Value) => void;
   readonly read: (reader: ByteReader) => Value;
-  /** Why it may not stand under that name in this command. */
+  /** Returns an error message if the value is invalid for the named field of this command. */
   readonly problem?: ((value: Value, name: string, body: never) => string | undefined) | undefined;
 }
 
@@ -40,7 +41,7 @@ export const COUNT: Field<number> = {
   problem: (value, name) => countProblem(name, value),
 };
 
-/** Or ANY_VERSION. */
+/** A node version, or ANY_VERSION. */
 export const VERSION: Field<number> = {
   write: (writer, value) => writer.varint(value + 1),
   read: (reader) => reader.varint() - 1,
@@ -68,7 +69,7 @@ export function text(bytesMax = TEXT_BYTES_MAX): Field<string> {
 
 export const TEXT = text();
 
-/** The last of its command. */
+/** The optional actor and reason. It must be the last field of its command. */
 export const BY: Field<Author | undefined> = {
   write: (writer, value) => writeBy(value, writer),
   read: readBy,
@@ -80,7 +81,7 @@ export function byProblem(by: Author | undefined): string | undefined {
   return textProblem('actor', by.actor) ?? textProblem('reason', by.reason);
 }
 
-/** Of a service or an instance. */
+/** A service name or an instance id. */
 export const NAME: Field<string> = {
   ...TEXT,
   problem: (value, name) => {
@@ -89,7 +90,7 @@ export const NAME: Field<string> = {
   },
 };
 
-/** Beside the default one, which is always there. */
+/** The name of a namespace other than the default one, which always exists. */
 export const NAMESPACE: Field<string> = {
   ...TEXT,
   problem: (value) =>
@@ -111,7 +112,7 @@ export const PORT: Field<number> = {
       : `port must be a whole number from 0 to ${PORT_MAX}, got ${value}`,
 };
 
-/** `what`: for people. */
+/** Creates a codec for a size-limited byte field. `label` names the field in error messages. */
 export function data(bytesMax = NODE_DATA_BYTES_MAX, what = 'data'): Field<Uint8Array> {
   return {
     write: (writer, value) => writer.block(value),
@@ -169,7 +170,7 @@ export const IDENTITIES: Field<readonly string[]> = {
   read: readIdentities,
 };
 
-/** Its position is written: append only. */
+/** Creates an enum codec. A value is encoded as its index, so the list is append only. */
 export function oneOf<Value extends string>(...values: readonly Value[]): Field<Value> {
   return {
     write: (writer, value) => writer.u8(values.indexOf(value)),
@@ -211,10 +212,16 @@ export function sizeProblem(name: string, size: number, max: number): string | u
   return size > max ? `too large: ${name} has ${size} bytes, ${max} is the limit` : undefined;
 }
 
-/** Identities of one caller are joined by line breaks: one that holds any could pass for several. */
+/**
+ * Matches control characters. A client's identities are joined with newlines, so an identity that
+ * contains one could pose as several.
+ */
 export const CONTROL = /\p{Cc}/u;
 
-/** Four bytes a code unit would be more than UTF-8 ever takes; three is exact enough for a bound. */
+/**
+ * Returns an error message if the string exceeds `bytesMax` bytes in UTF-8. A UTF-16 code unit
+ * takes at most three bytes, so short strings need no exact count.
+ */
 export function textProblem(
   name: string,
   value: string,

@@ -1,6 +1,7 @@
 /**
- * Grants as operators write them: "read /config" for a node and all below it, "register web" for a service, "read web-*"
- * for those whose names begin so, "read *" for all services.
+ * Parses and formats RBAC grants. "read /config" covers a node and its subtree, "register web"
+ * covers one service, "read web-*" covers services with that name prefix, and "read *" covers all
+ * services.
  */
 import { VERBS, type Verb } from '../model/access.js';
 import { isWithin, nameProblem, pathProblem } from '../model/path.js';
@@ -9,11 +10,13 @@ import { SERVICES_ROOT, servicePath } from './instance.js';
 export interface Grant {
   readonly verb: Verb;
   readonly path: string;
-  /** Of all paths that begin so, not only at a name's end. */
+  /**
+   * If true, the grant covers every path that starts with `path`, not only at a segment boundary.
+   */
   readonly isPrefix: boolean;
 }
 
-/** A text: why it is none. */
+/** Parses a grant. Returns an error message if the text is invalid. */
 export function parseGrant(text: string): Grant | string {
   const [word = '', place, ...rest] = text.split(' ');
   const verb = VERBS.find((known) => known === word);
@@ -28,7 +31,7 @@ export function covers({ path, isPrefix }: Grant, wanted: string): boolean {
   return isPrefix ? wanted.startsWith(path) : isWithin(wanted, path);
 }
 
-/** The grant that would allow it, as one writes it. */
+/** Formats the grant that would allow `verb` on `path`, in the syntax that operators write. */
 export function grantText(verb: Verb, path: string): string {
   const [service, ...below] = path.slice(SERVICES_ROOT.length + 1).split('/');
   const isService = path.startsWith(`${SERVICES_ROOT}/`) && below.length < 2;

@@ -1,17 +1,19 @@
 /**
- * Where a server on the roll is found: whether an address, a protocol and a base path make a URL that others
- * can use. Text in, a problem that says what to write instead, or nothing, out; no look-ups.
+ * Validates that an instance's address, protocol and base path form a URL that callers can use.
+ * Each validator returns an error message with a hint, or undefined. No DNS lookups are made.
  */
 
 import { type IpAddress, isLinkLocal, isWildcard, parseIp } from '../lib/net/address.js';
 import type { InstanceSpec } from '../model/instance.js';
 
 const PROTOCOL = /^[a-z][a-z0-9+.-]*$/i;
-/** What ends a host in a URL, or none may hold. */
+/** Characters that terminate the host in a URL or are forbidden in it. */
 const NOT_IN_HOST = /[\s\p{Cc}\p{Surrogate}#%/:<>?@[\\\]^|"`{}]/u;
 const NOT_IN_PATH = /[\s\p{Cc}\p{Surrogate}#?\\]/u;
 
-/** Why callers would find nobody there; undefined: they can try. */
+/**
+ * Returns an error message if callers could not connect to the resulting URL, otherwise undefined.
+ */
 export function placeProblem({
   address,
   protocol,
@@ -20,7 +22,7 @@ export function placeProblem({
   return addressProblem(address) ?? protocolProblem(protocol) ?? basePathProblem(basePath);
 }
 
-/** Of a name in DNS. */
+/** Maximum length of a DNS name. */
 const HOST_LENGTH_MAX = 253;
 
 export function addressProblem(address: string): string | undefined {
@@ -30,7 +32,10 @@ export function addressProblem(address: string): string | undefined {
   return problem === undefined ? undefined : `address "${address.toWellFormed()}": ${problem}`;
 }
 
-/** Most addresses are such names. They pass at once, because every reader of the roll checks each instance. */
+/**
+ * Fast path for plain host names, which most addresses are. It matters because every catalog reader
+ * validates each instance.
+ */
 const PLAIN_NAME = /^(?:[a-z\d-]+\.)*[a-z][a-z\d-]*$/i;
 
 function hostProblem(host: string): string | undefined {
@@ -46,7 +51,8 @@ function hostProblem(host: string): string | undefined {
   if (before !== undefined)
     return `write the host alone: ${before}; the port is a field of its own`;
   if (NOT_IN_HOST.test(host)) return 'write a host name, or an IP address';
-  // A URL takes it for IPv4, however the rest reads.
+  // URL parsers treat a host whose last label is numeric as an IPv4 address, regardless of the
+  // other labels.
   return /(^|\.)(\d+|0x[0-9a-f]*)\.?$/i.test(host) ? 'it is no IPv4 address' : undefined;
 }
 

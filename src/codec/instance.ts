@@ -1,7 +1,7 @@
 /**
- * An instance as the JSON that a node of the catalog holds: the field set of Curator's x-discovery
- * ServiceInstance with our own fields beside them. Reading is tolerant (Curator's own JSON, unknown
- * fields) and total: what is no instance gives `undefined`.
+ * Encodes an instance as the JSON stored in its catalog node: the fields of Curator's x-discovery
+ * ServiceInstance plus Rollcall's own fields. Decoding is tolerant (it accepts Curator's JSON and
+ * unknown fields) and never throws: data that is not an instance yields `undefined`.
  */
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
@@ -17,16 +17,25 @@ import { type JsonObject, parseObject, recordOf, textOf } from './json.js';
 
 export const SERVICES_ROOT = '/services';
 
-/** The API's `uint32`. A larger weight in a raw node could overflow the sum of a service's weights. */
+/**
+ * Maximum weight: the range of the API's `uint32`. A larger weight written directly to a node could
+ * overflow the sum of a service's weights.
+ */
 const WEIGHT_MAX = 2 ** 32 - 1;
 
 const UTF8_ENCODER = new TextEncoder();
 const UTF8_DECODER = new TextDecoder();
 
-/** What a node says of an instance. A claim says it anew, and so takes the suspicion away. */
+/**
+ * The instance data stored in a node, including its suspect flags. Registering again rewrites the
+ * data and thereby clears the flags.
+ */
 type Said = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
 
-/** Full where the name is (`model/namespace.ts`). */
+/**
+ * Returns the path of a service's node. The path includes the namespace root if the name does
+ * (`model/namespace.ts`).
+ */
 export function servicePath(service: string): string {
   const root = rootAbove(service);
   return root === ROOT
@@ -34,23 +43,26 @@ export function servicePath(service: string): string {
     : `${root}${SERVICES_ROOT}/${shownName(service)}`;
 }
 
-/** The services of all namespaces are below such nodes. */
+/** Returns whether the path is the `/services` node of any namespace. */
 export function isServicesRoot(path: string | undefined): boolean {
   return path !== undefined && shownPath(path) === SERVICES_ROOT;
 }
 
-/** That node itself counts too. */
+/** Returns whether the path is `/services` or one of its descendants, in any namespace. */
 export function isBelowServices(path: string): boolean {
   return isWithin(shownPath(path), SERVICES_ROOT);
 }
 
-/** Where instances are, whether one is there or not. */
+/**
+ * Returns whether the path has the form `/services/<service>/<id>`, whether or not an instance
+ * exists there.
+ */
 export function isInstancePath(path: string): boolean {
   const service = parentPath(path);
   return service !== undefined && isServicesRoot(parentPath(service));
 }
 
-/** A service, or what all of them are below. */
+/** Returns whether the path is a namespace root, `/services` or a service node. */
 export function isAboveInstances(path: string): boolean {
   const above = parentPath(path);
   return above === undefined || isServicesRoot(path) || isServicesRoot(above);
@@ -60,7 +72,10 @@ export function instancePath(service: string, id: string): string {
   return childPath(servicePath(service), id);
 }
 
-/** No `payload`: Curator's reader would fail on a type it does not know. */
+/**
+ * Encodes an instance as Curator-compatible JSON. It omits `payload`, because Curator fails on
+ * payload types that it does not know.
+ */
 export function encodeInstance(spec: InstanceSpec): Uint8Array {
   const json: JsonObject & Readonly<Record<keyof StatedFields, unknown>> = {
     name: spec.service,
@@ -83,9 +98,12 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
   return UTF8_ENCODER.encode(JSON.stringify(json));
 }
 
-/** How the JSON of an instance changes. The default marks it as restored from a backup. */
+/**
+ * How a suspect instance is marked in its JSON. Without a marker, it is marked as restored from a
+ * backup.
+ */
 export type SuspectMark =
-  /** It is a listed suspect, because this timed out. */
+  /** The instance is a listed suspect because its session or its probe timed out. */
   | { readonly source: 'session' | 'probe' }
   /**
    * A probe timed out, and the suspect is not served. `timedOut` is added to the JSON, so that a
@@ -93,11 +111,15 @@ export type SuspectMark =
    */
   | { readonly state: 'DOWN' };
 
-/** Returns undefined if the data holds no instance, or would grow beyond the size of a node. */
+/**
+ * Returns the instance data with the suspect marker added. Returns undefined if the data is not an
+ * instance, or would exceed the node size limit.
+ */
 export function suspectData(data: Uint8Array, mark?: SuspectMark): Uint8Array | undefined {
   if (decodePlace(data) === undefined) return undefined;
   const json = parseObject(data)!;
-  // Curator reads only `enabled`, so the state that followed from it is written out.
+  // Curator reads only `enabled`, which is cleared here, so store the state that was derived from
+  // it explicitly.
   const disabled = { state: stateOf(json.state, json.enabled), enabled: false };
   const added =
     mark === undefined
@@ -110,7 +132,10 @@ export function suspectData(data: Uint8Array, mark?: SuspectMark): Uint8Array | 
   return marked.length > NODE_DATA_BYTES_MAX ? undefined : marked;
 }
 
-/** The instance that a node holds, with the operator's override applied. Its path names service and id. */
+/**
+ * Decodes the instance stored in a node and applies any operator override. The service name and id
+ * come from the node's path.
+ */
 export function decodeInstance(node: TreeNode): Instance | undefined {
   const parent = parentPath(node.path);
   const spec =
@@ -123,12 +148,13 @@ type InstanceStat = Pick<
   'sequence' | 'modifyRevision' | 'createRevision' | 'ordinal' | 'incarnation'
 >;
 
-/** What a server says of itself, as it stands on the roll where its node is. */
+/** Builds a catalog instance from its registration data and its node's stat and override. */
 export function instanceAt(
   spec: Said,
   { stat, override }: Pick<TreeNode, 'override'> & { readonly stat: InstanceStat },
 ): Instance {
-  // By name: copied as a whole, an object with so many fields takes thirty times as long, and each reader of the roll pays for each instance.
+  // Copy the fields by name. Spreading an object with this many fields is thirty times slower, and
+  // every catalog reader runs this for every instance.
   const { service, id, address, port, ports, protocol, basePath } = spec;
   const { weight, zone, tags, registeredAt, suspect, restored } = spec;
   const instance: Instance = {
@@ -157,19 +183,25 @@ export function instanceAt(
   return { ...instance, ...marks, ...(override && { override }) };
 }
 
-/** Others write nodes of the catalog too, as Curator does: whoever nobody can call is not to be picked. */
+/**
+ * Returns DOWN for an instance without a usable address or port, so that it is never picked.
+ * Clients such as Curator write catalog nodes directly, without validation.
+ */
 function stateOnRoll(spec: InstanceSpec): InstanceState {
   return spec.port > 0 && placeProblem(spec) === undefined ? spec.state : 'DOWN';
 }
 
 const ZERO_WEIGHT_OR_RESTORED = /"(?:weight"\s*:\s*-?0|suspect"\s*:\s*true)/;
 
-/** False if the data holds neither weight 0 nor a restored instance. Far cheaper than decoding. */
+/**
+ * Returns false if the data contains neither weight 0 nor a restored instance. This pre-check is
+ * far cheaper than decoding.
+ */
 export function mayNeedRouting(data: Uint8Array): boolean {
   return ZERO_WEIGHT_OR_RESTORED.test(UTF8_DECODER.decode(data));
 }
 
-/** Where an instance is, without reading the rest of it. */
+/** Decodes only the address and port of an instance. */
 export function decodePlace(data: Uint8Array): Pick<InstanceSpec, 'address' | 'port'> | undefined {
   const json = parseObject(data);
   const address = textOf(json?.address) ?? '';
@@ -177,13 +209,18 @@ export function decodePlace(data: Uint8Array): Pick<InstanceSpec, 'address' | 'p
   return address === '' || port === undefined ? undefined : { address, port };
 }
 
-/** Of an instance, only where it is; of anything else nothing. */
+/**
+ * Reduces instance data to its address and port. Returns empty data if the input is not an
+ * instance.
+ */
 export function placeData(data: Uint8Array): Uint8Array {
   const place = decodePlace(data);
   return UTF8_ENCODER.encode(place === undefined ? '' : JSON.stringify(place));
 }
 
-/** protocol://address:port/basePath, an IPv6 literal in brackets. */
+/**
+ * Formats an instance's URL as protocol://address:port/basePath, with an IPv6 address in brackets.
+ */
 export function instanceUrl(
   spec: Pick<InstanceSpec, 'protocol' | 'address' | 'port' | 'basePath'>,
 ): string {
@@ -191,7 +228,10 @@ export function instanceUrl(
   return `${spec.protocol}://${formatHostPort(spec.address, spec.port)}${slash}${spec.basePath}`;
 }
 
-/** What a node of that name says of its server; undefined: it holds no instance. */
+/**
+ * Decodes the registration data stored in an instance node. Returns undefined if the data is not an
+ * instance.
+ */
 export function decodeSpec(service: string, id: string, data: Uint8Array): Said | undefined {
   const json = parseObject(data);
   if (json === undefined) return undefined;
@@ -235,7 +275,10 @@ function tagsOf(value: unknown): Readonly<Record<string, string>> {
   return recordOf(value, textOf);
 }
 
-/** Curator knows only `enabled`: what it took out of service is DOWN. */
+/**
+ * Parses the instance state. Curator sets only `enabled`, so a disabled instance without a state is
+ * DOWN.
+ */
 function stateOf(state: unknown, enabled: unknown): InstanceState {
   const known = INSTANCE_STATES.find((name) => name === state);
   return known ?? (enabled === false ? 'DOWN' : 'UP');

@@ -1,11 +1,14 @@
-/** Issuers of JWTs as operators name them: what their tokens say of them, and where their public keys are. */
+/**
+ * Validates JWT issuer rules: the expected `iss` and `aud` claims, and the source of the issuer's
+ * public keys.
+ */
 
 import { isLoopback } from '../lib/net/address.js';
 import type { IssuerRule } from '../model/access.js';
 import { JWKS_BYTES_MAX } from '../model/limits.js';
 import { textProblem } from './fields.js';
 
-/** Keys that verify and cannot sign. */
+/** The asymmetric JWK key types, whose public keys can verify signatures but not create them. */
 const PUBLIC_KINDS: readonly unknown[] = ['RSA', 'EC', 'OKP'];
 
 export function issuerProblem({ issuer, audience, keys }: IssuerRule): string | undefined {
@@ -20,12 +23,15 @@ export function issuerProblem({ issuer, audience, keys }: IssuerRule): string | 
   return `${urlProblem}; or say where its keys are`;
 }
 
-/** Not where they are. */
+/** Returns whether the value is an inline JWKS document rather than a URL. */
 export function hasKeys(keys: string): boolean {
   return keys.trimStart().startsWith('{');
 }
 
-/** Whoever can change on the way what is read from there could make tokens of anybody. */
+/**
+ * Requires HTTPS for a key URL, except on loopback. An attacker who could tamper with the keys in
+ * transit could forge tokens for any identity.
+ */
 export function keysUrlProblem(url: string): string | undefined {
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   const isSafe =

@@ -1,10 +1,13 @@
-/** JSON in the data of nodes, read without trust: anybody may have written it. */
+/**
+ * Defensive parsing of JSON in node data, which is untrusted because any client may have written
+ * it.
+ */
 
 const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true });
 
 export type JsonObject = { readonly [key: string]: unknown };
 
-/** undefined: not UTF-8, not JSON, or not an object. */
+/** Parses a JSON object. Returns undefined if the data is not UTF-8, not JSON, or not an object. */
 export function parseObject(data: Uint8Array): JsonObject | undefined {
   try {
     return asObject(JSON.parse(UTF8_DECODER.decode(data)));
@@ -14,8 +17,9 @@ export function parseObject(data: Uint8Array): JsonObject | undefined {
 }
 
 /**
- * What of an object parses. `fromEntries` defines properties, so no key reaches a prototype; "__proto__" is
- * dropped for those who copy.
+ * Returns the entries of an object that `parse` accepts. `fromEntries` defines own properties, so
+ * no key can pollute a prototype. "__proto__" is also dropped, to protect code that copies the
+ * result.
  */
 export function recordOf<T>(
   value: unknown,

@@ -1,4 +1,4 @@
-/** Why an instance left, told from why its node went. */
+/** Maps the cause of a node's deletion to the leave reason of its instance. */
 import type { Cause } from '../model/event.js';
 import type { LeaveReason } from '../model/instance.js';
 
@@ -17,7 +17,10 @@ export const LEAVE_REASONS: Readonly<Record<Cause, LeaveReason>> = {
   reclaim: 'deregistered',
 };
 
-/** What somebody has decided about an instance, in words. It does not come back by itself after any of these. */
+/**
+ * Descriptions of deliberate removals of an instance, by cause. After any of these, the instance
+ * does not re-register automatically.
+ */
 export const DECISIONS: Readonly<Partial<Record<string, string>>> = {
   client: 'a client deleted it',
   operator: 'an operator removed it',

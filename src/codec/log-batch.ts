@@ -1,7 +1,8 @@
 /**
- * Runs, and the configurations inside some of them, as bytes. A run's entry bytes come last, so that a
- * writer may put `encodeRunHeader` and the run's own buffer on disk or wire as two parts, uncopied. Decoding
- * checks every invariant of `Run`; a decoded run's bytes are a view on the input.
+ * Codec for Raft log batches and the membership configurations that some of them contain. A batch's
+ * entry bytes come last, so a writer can emit the header and the batch's own buffer to disk or
+ * network as two parts without copying. Decoding checks every invariant of `LogBatch`, and the
+ * decoded bytes are a view of the input.
  */
 import { assert } from '../lib/assert.js';
 import { MEMBERSHIP_AUDIT_ACTIONS } from '../model/audit-records.js';
@@ -22,7 +23,10 @@ import { layout, listOf, maybe } from './struct.js';
 
 const KINDS: readonly RunKind[] = ['command', 'noop', 'configuration'];
 
-/** Far above any cluster that makes sense; keeps a hostile configuration small. */
+/**
+ * Maximum number of members in a configuration. It is far above any realistic cluster and bounds
+ * the size of malicious input.
+ */
 const MEMBERS_MAX = 1024;
 /** A DNS name has at most 253 bytes; member ids and names are shorter. */
 const MEMBER_TEXT_BYTES_MAX = 512;
@@ -43,7 +47,7 @@ export function encodeRun(run: Run, writer: ByteWriter): void {
   writer.raw(run.bytes);
 }
 
-/** Everything but the entry bytes, which must follow at once. */
+/** Writes everything except the entry bytes, which must follow immediately. */
 export function encodeRunHeader(run: Run, writer: ByteWriter): void {
   writer.u8(KINDS.indexOf(run.kind));
   writer.varint(run.term);
@@ -53,12 +57,15 @@ export function encodeRunHeader(run: Run, writer: ByteWriter): void {
   writeLengths(run, writer);
 }
 
-/** Of the entries. */
+/** Writes the length of each entry in a batch. */
 export function writeLengths({ count, offsets }: EntryBatch, writer: ByteWriter): void {
   for (let i = 0; i < count; i++) writer.varint(offsets[i + 1]! - offsets[i]!);
 }
 
-/** `undefined` when the bytes at the reader are not a run. Other bytes may follow. */
+/**
+ * Decodes one log batch, or returns `undefined` if the bytes are malformed. More bytes may follow
+ * the batch.
+ */
 export function decodeRun(reader: ByteReader): Run | undefined {
   return tryRead(reader, readRun);
 }
@@ -97,7 +104,7 @@ function checkKind(run: Run, reader: ByteReader): void {
   }
 }
 
-/** The payload of a configuration entry. */
+/** Encodes the payload of a configuration log entry. */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const writer = new ByteWriter();
   writeConfiguration(configuration, writer);
@@ -125,8 +132,9 @@ function writeConfiguration(configuration: Configuration, writer: ByteWriter): v
 }
 
 /**
- * Refuses an id that stands twice: a member is a voter or a learner, once. Later layouts begin with a number above
- * any count of members, which says the cluster version that came with them, and are one block.
+ * Reads a configuration and rejects duplicate ids, because a member is exactly one voter or
+ * learner. A future format starts with a number above any member count, which encodes its cluster
+ * version, followed by one opaque block.
  */
 function readConfiguration(reader: ByteReader): Configuration {
   const voterCount = reader.varint();

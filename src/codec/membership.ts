@@ -1,4 +1,4 @@
-/** Questions about who the members are to be, and their answers, as members pass them on. */
+/** Codec for the membership requests and responses that members forward to each other. */
 import { ERROR_CODES, type ErrorCode } from '../model/errors.js';
 import { asRevision } from '../model/ids.js';
 import { MEMBERSHIP_TEXT_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
@@ -14,9 +14,11 @@ import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, FLAG, TEXT, text } from './fields.js';
 import { layout } from './struct.js';
 
-/** Of a UTF-16 code unit as UTF-8, at most. */
+/** Upper bound on the UTF-8 bytes per UTF-16 code unit. */
 const CHARACTER_BYTES = 4;
-/** An act with who asked for it; the act follows. */
+/**
+ * Type code that introduces the actor of a member action. The action's own code follows the actor.
+ */
 const BY = 253;
 const SAID = text(PEER_TEXT_BYTES_MAX);
 const OPERATOR = layout<Operator>({ actor: TEXT, reason: TEXT });
@@ -25,14 +27,20 @@ const MEMBER = layout<ConfiguredMember>({ id: SAID, name: SAID, peerAddress: SAI
 type Act = Extract<MembershipRequest, { readonly action: MemberAction }>;
 type Asked<Action> = Omit<Extract<MembershipRequest, { readonly action: Action }>, 'action'>;
 
-/** What is no act on a member, with its place: above those of all acts. */
+/**
+ * The requests that are not actions on a member, with their type codes. These codes are higher than
+ * those of all member actions.
+ */
 const OTHERS = [
   ['join', 255, layout<Asked<'join'>>({ member: MEMBER, by: OPERATOR })],
   ['voters', 254, layout<Asked<'voters'>>({ by: OPERATOR, count: COUNT, isDryRun: FLAG })],
   ['upgrade', 252, layout<Asked<'upgrade'>>({ by: OPERATOR, isAuto: FLAG, isDryRun: FLAG })],
 ] as const;
 
-/** Whether other members could read it: one that they cannot would end the link to them. */
+/**
+ * Returns whether other members could decode the request. Sending one that they cannot decode would
+ * close the peer link.
+ */
 export function isReadable(request: MembershipRequest): boolean {
   const writer = new ByteWriter();
   encodeRequest(request, writer);
@@ -64,7 +72,10 @@ export function readRequest(reader: ByteReader): MembershipRequest {
   return { action, name: SAID.read(reader), isDryRun: reader.bool(), by };
 }
 
-/** A code travels by its name: builds may know different ones. */
+/**
+ * Encodes a membership response. The error code is sent by name, because different builds may know
+ * different codes.
+ */
 export function encodeAnswer(answer: MembershipAnswer, writer: ByteWriter): void {
   writer.text(answer.code ?? '');
   writer.text(answer.text.slice(0, MEMBERSHIP_TEXT_BYTES_MAX / CHARACTER_BYTES));

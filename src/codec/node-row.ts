@@ -1,6 +1,7 @@
 /**
- * The row of a node, the same in a checkpoint and in a member's memory. Its numbers come first, so that one
- * of them can be read without the rest; its data comes last, so that it can stand elsewhere.
+ * The binary row format of a node, which is the same in checkpoints and in memory. The numeric stat
+ * fields come early, so that one can be read without decoding the rest. The data comes last, so
+ * that it can be stored separately.
  */
 
 import type { Author } from '../model/audit-records.js';
@@ -13,36 +14,39 @@ import { checkAuthor, endOfWho, readAuthor } from './author.js';
 import { ByteReader, type ByteWriter } from './byte-buffer.js';
 import { NODE_KINDS, readAcl, writeAcl } from './operation.js';
 
-/** The first byte of every value of a checkpoint: the cluster version that came with its layout. */
+/** The first byte of every checkpoint value: the cluster version that introduced its format. */
 export const ROW_FORMAT = FIRST_VERSION;
 
 export interface NodeRow {
   readonly table: 'node';
   readonly path: string;
-  /** `childCount` is counted, not stored: 0. */
+  /** The node's stat. `childCount` is derived rather than stored, so it is 0 here. */
   readonly stat: NodeStat;
-  /** Of the data. undefined: nobody asks for the past of this node. */
+  /** The author of the node's data. Undefined if no value history is recorded for the node. */
   readonly author: Author | undefined;
   readonly acl: readonly AclEntry[];
   readonly data: Uint8Array;
 }
 
-/** What of it is written; the author is encoded already (`codec/author.ts`). */
+/**
+ * The fields needed to write a node row's header, with the author already encoded
+ * (`codec/author.ts`).
+ */
 export interface NodeHead extends Pick<NodeRow, 'stat' | 'acl' | 'data'> {
   readonly author: Uint8Array;
 }
 
-/** Where the kind stands. */
+/** Byte offset of the node kind in a row. */
 const KIND_AT = 1;
-/** Beside the number of the kind: the node's data is null, not empty. */
+/** Flag in the node kind byte: the node's data is null rather than empty. */
 const NULL_DATA_FLAG = 0x80;
-/** Where the block of the author stands; the numbers begin behind it. */
+/** Byte offset of the author block in a row. The stat fields follow it. */
 const AUTHOR_AT = 2;
 
-/** From the first revision to the incarnation. */
+/** The number of varint stat fields in a row, from `createRevision` to `incarnation`. */
 const NUMBERS = 13;
 
-/** Numbers that are read alone, by their position among the numbers. */
+/** The stat fields that can be read individually, by their position in the row. */
 export type NodeNumber = keyof typeof POSITIONS;
 const POSITIONS = {
   createRevision: 0,
@@ -54,7 +58,7 @@ const POSITIONS = {
   ordinal: 10,
 } as const;
 
-/** All of the value but the data. */
+/** Writes everything in a node row's value except the data. */
 export function writeNodeHead({ stat, author, acl, data }: NodeHead, writer: ByteWriter): void {
   writer.u8(ROW_FORMAT);
   writer.u8(NODE_KINDS.indexOf(stat.kind) | (data === NULL_DATA ? NULL_DATA_FLAG : 0));
@@ -76,17 +80,20 @@ export function writeNodeHead({ stat, author, acl, data }: NodeHead, writer: Byt
   writer.varint(stat.dataLength);
 }
 
-/** One that is its holder's own, to be changed. */
+/** A mutable `NodeStat` that belongs exclusively to the caller. */
 export type StatDraft = { -readonly [Name in keyof NodeStat]: NodeStat[Name] };
 
-/** Its kind, and whether its data is null. */
+/** Reads the node kind and the null data flag. */
 function readKind(value: ByteReader): readonly [NodeStat['kind'], boolean] {
   const byte = value.u8();
   const kind = NODE_KINDS[byte & ~NULL_DATA_FLAG] ?? value.fail('unknown kind of node');
   return [kind, byte >= NULL_DATA_FLAG];
 }
 
-/** What does not stand among the numbers is 0: the caller's to set. Literals evaluate in order, as written above. */
+/**
+ * Reads the stat fields. `dataLength` and `childCount` are left at 0 for the caller to set. Object
+ * literal properties are evaluated in order, which matches the encoding order.
+ */
 function readStat(kind: NodeStat['kind'], value: ByteReader): StatDraft {
   return {
     kind,
@@ -108,7 +115,10 @@ function readStat(kind: NodeStat['kind'], value: ByteReader): StatDraft {
   };
 }
 
-/** What ties a node to others, and where its data begin. */
+/**
+ * The fields of a node row that are needed to link the node to its parent, session and ACL, and to
+ * locate its data.
+ */
 export interface NodeTies {
   readonly path: string;
   readonly kind: NodeStat['kind'];
@@ -117,13 +127,18 @@ export interface NodeTies {
   readonly dataLength: number;
 }
 
-/** Of a row that is kept as it is: takes and refuses the same rows as `readNodeRow`, for half the price. */
+/**
+ * Reads the summary of a row that stays in encoded form. It accepts and rejects the same rows as
+ * `readNodeRow`, at half the cost.
+ */
 export function readNodeTies(key: ByteReader, value: ByteReader): NodeTies {
   const path = readPath(key);
   return { path, ...readValueTies(value) };
 }
 
-/** Behind the format, of a row without its key. */
+/**
+ * Reads the summary from a row's value alone. The reader must be positioned after the format byte.
+ */
 export function readValueTies(value: ByteReader): Omit<NodeTies, 'path'> {
   const [kind, isNull] = readKind(value);
   checkAuthor(value);
@@ -133,7 +148,7 @@ export function readValueTies(value: ByteReader): Omit<NodeTies, 'path'> {
   const acl = readAcl(value);
   const dataLength = value.varint();
   if (dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
-  // Fails where the row is cut short, as reading the data would.
+  // Skipping fails on a truncated row, just as reading the data would.
   value.skip(dataLength);
   return { kind, owner, acl, dataLength };
 }
@@ -143,7 +158,7 @@ function readPath(key: ByteReader): string {
   return fullPathProblem(path) === undefined ? path : key.fail('row of no path');
 }
 
-/** Behind the format. Throws `DecodeError`. */
+/** Reads a node row, starting after the format byte. Throws `DecodeError` on malformed input. */
 export function readNodeRow(key: ByteReader, value: ByteReader): NodeRow {
   const path = readPath(key);
   const { isNull, ...head } = readHead(value);
@@ -152,7 +167,7 @@ export function readNodeRow(key: ByteReader, value: ByteReader): NodeRow {
   return { table: 'node', path, ...head, data: isNull ? NULL_DATA : stored };
 }
 
-/** All of a value but the data. */
+/** Reads everything in a node row's value except the data. */
 function readHead(value: ByteReader) {
   const [kind, isNull] = readKind(value);
   const author = readAuthor(value);
@@ -162,12 +177,12 @@ function readHead(value: ByteReader) {
   return { isNull, stat, author, acl };
 }
 
-/** The same of a value that begins at `start`, and was written here. */
+/** Reads the header of a trusted, locally written row value that begins at `start`. */
 export function nodeHeadAt(bytes: Uint8Array, start: number) {
   return readHead(new ByteReader(bytes, start + KIND_AT));
 }
 
-/** The stat in a value that begins at `start`, and was written here. */
+/** Reads the stat of a trusted, locally written row value that begins at `start`. */
 export function nodeStatAt(
   bytes: Uint8Array,
   start: number,
@@ -179,14 +194,17 @@ export function nodeStatAt(
   return stat;
 }
 
-/** The same of one number. */
+/** Reads a single stat field of a trusted row value that begins at `start`. */
 export function nodeNumberAt(bytes: Uint8Array, start: number, name: NodeNumber): number {
   let at = numbersAt(bytes, start);
   for (let ahead: number = POSITIONS[name]; ahead > 0; at++) if (bytes[at]! < 0x80) ahead--;
   return new ByteReader(bytes, at).varint();
 }
 
-/** Who wrote the data, encoded; empty: nobody asks. */
+/**
+ * Returns the encoded author of the node's data. It is empty if no value history is recorded for
+ * the node.
+ */
 export function nodeAuthorAt(bytes: Uint8Array, start: number): Uint8Array {
   const end = numbersAt(bytes, start);
   const at = start + AUTHOR_AT + (bytes[start + AUTHOR_AT]! < 0x80 ? 1 : 2);
@@ -197,7 +215,10 @@ export function hasAuthorAt(bytes: Uint8Array, start: number): boolean {
   return bytes[start + AUTHOR_AT] !== 0;
 }
 
-/** Whether the same somebody wrote the data, for whatever reason. Asked at each change, so nothing is made for it. */
+/**
+ * Returns whether the same actor wrote the node's data, ignoring the reason. It runs on every
+ * write, so it does not allocate.
+ */
 export function isWrittenBy(bytes: Uint8Array, start: number, author: Uint8Array): boolean {
   let at = start + AUTHOR_AT + (bytes[start + AUTHOR_AT]! < 0x80 ? 1 : 2);
   const end = endOfWho(author);
@@ -205,7 +226,10 @@ export function isWrittenBy(bytes: Uint8Array, start: number, author: Uint8Array
   return true;
 }
 
-/** An author's block is never so long that its length takes a third byte. */
+/**
+ * Returns the offset of a row's stat fields. The length prefix of the author block never takes more
+ * than two bytes.
+ */
 function numbersAt(bytes: Uint8Array, start: number): number {
   const length = bytes[start + AUTHOR_AT]!;
   if (length < 0x80) return start + AUTHOR_AT + 1 + length;

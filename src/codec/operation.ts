@@ -1,6 +1,6 @@
 /**
- * Operations on nodes, guards and access lists as bytes: the part of a command's body that transactions
- * repeat. Readers throw `DecodeError`.
+ * Codecs for node operations, guards and ACLs: the parts of a command body that can repeat in a
+ * transaction. Readers throw `DecodeError`.
  */
 import { unreachable } from '../lib/assert.js';
 import type {
@@ -22,7 +22,10 @@ import { type AclEntry, type NodeKind, NULL_DATA } from '../model/node.js';
 import { readBy, writeBy } from './author.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 
-/** In a transaction. Append only; what is a command as well has the same number as one. */
+/**
+ * The operation kinds of a transaction, encoded by index. Append only. An operation that is also a
+ * standalone command has the same code as that command.
+ */
 const OPERATION_KINDS: readonly TransactOperation['kind'][] = [
   'create',
   'set',
@@ -31,13 +34,13 @@ const OPERATION_KINDS: readonly TransactOperation['kind'][] = [
   'raise',
 ];
 
-/** Append only, like the kinds of command. */
+/** The node kinds, encoded by index. Append only. */
 export const NODE_KINDS: readonly NodeKind[] = ['persistent', 'ephemeral', 'container', 'ttl'];
 
-/** In the place of a length that no data has: null. */
+/** An impossible data length that encodes null data. */
 const NULL_LENGTH = 2 ** 32;
 
-/** Bits of a guard: which conditions it states. */
+/** Bit flags that indicate which conditions a guard sets. */
 const GUARD_EXISTS = 1;
 const GUARD_EXISTS_VALUE = 2;
 const GUARD_VERSION = 4;

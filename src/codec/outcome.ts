@@ -1,6 +1,6 @@
 /**
- * Outcomes and stats as bytes: compact, because a session's stored outcomes live in its checkpoint row.
- * Total on hostile input.
+ * Codec for command outcomes and node stats. The encoding is compact because each session's stored
+ * outcomes are part of its checkpoint row. Decoding never throws, even on malicious input.
  */
 import { asRevision, asSessionId } from '../model/ids.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../model/limits.js';
@@ -27,7 +27,8 @@ const RESULT: Field<TransactResult> = {
 
 const OUTCOME = layouts<'type', Outcome>('type', {
   refused: REFUSED,
-  // These two are kept for nearly every write of a session, so they are written by hand.
+  // `created` and `set` outcomes are stored for almost every write of a session, so their codecs
+  // are hand-written for speed.
   created: {
     write: (writer, { path, stat }) => {
       writer.text(path);
@@ -52,12 +53,12 @@ export function encodeOutcome(outcome: Outcome, writer: ByteWriter): void {
   OUTCOME.write(writer, outcome);
 }
 
-/** The outcome that exactly fills `bytes`. */
+/** Decodes an outcome that exactly fills `bytes`. */
 export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
   return decodeWith(bytes, readOutcome);
 }
 
-/** Throws `DecodeError`. */
+/** Reads one outcome. Throws `DecodeError` on malformed input. */
 export function readOutcome(reader: ByteReader): Outcome {
   return OUTCOME.read(reader);
 }
@@ -81,7 +82,10 @@ function writeStat(stat: NodeStat, writer: ByteWriter): void {
   writer.varint(stat.incarnation);
 }
 
-/** Throws `DecodeError`. Object literals evaluate in order, which is the order of the fields above. */
+/**
+ * Reads a node stat, or throws `DecodeError`. Object literal properties are evaluated in order,
+ * which matches `writeStat`.
+ */
 function readStat(reader: ByteReader): NodeStat {
   return {
     createRevision: asRevision(reader.varint()),

@@ -1,7 +1,8 @@
 /**
- * What members say to each other, as bytes. A payload is messages one after another, each of which knows its
- * own end, so that payloads may be joined without being decoded. Total on hostile input: what is not exactly a
- * sequence of messages decodes to `undefined`. Entry bytes of decoded appends and forwards are views on the input.
+ * Codec for the messages between members. A payload is a sequence of self-delimiting messages, so
+ * payloads can be concatenated without decoding. Decoding never throws, even on malicious input:
+ * anything that is not exactly a sequence of messages yields `undefined`. The entry bytes of
+ * decoded appends and forwards are views of the input.
  */
 
 import { type History, historyFrom } from '../model/cluster-epoch.js';
@@ -24,7 +25,7 @@ import { encodeRun, readOffsets, readRun, SNAPSHOT, writeLengths } from './log-b
 import { encodeAnswer, encodeRequest, readAnswer, readRequest } from './membership.js';
 import { layout, layouts, listOf } from './struct.js';
 
-/** Rises with every change that older members cannot read. */
+/** The peer protocol version. Increment it for every change that older members cannot read. */
 export const PEER_PROTOCOL_VERSION = 6;
 
 export function encodeHello(hello: PeerHello): Uint8Array {
@@ -44,7 +45,7 @@ export function encodeHello(hello: PeerHello): Uint8Array {
   return writer.finish();
 }
 
-/** Later versions may append fields: what follows the known ones is skipped. */
+/** Decodes a peer hello. Trailing bytes are skipped, because later versions may append fields. */
 export function decodeHello(bytes: Uint8Array): PeerHello | undefined {
   return decodeWith(bytes, readHello);
 }
@@ -83,7 +84,10 @@ const BYTE: Field<number> = {
   read: (reader) => reader.u8(),
 };
 
-/** The smallest run: kind, term, first, time, count, one length. */
+/**
+ * Size of the smallest log batch: one byte each for kind, term, first index, time, count and one
+ * entry length.
+ */
 const RUN_BYTES_MIN = 6;
 const ADDRESS = { from: MEMBER_ID, to: MEMBER_ID, term: COUNT };
 
@@ -185,7 +189,10 @@ function readMessage(reader: ByteReader): RaftMessage {
   return message;
 }
 
-/** Runs must follow each other from the entry before them, with terms that never fall. */
+/**
+ * Checks that the batches of an append are contiguous from `prevIndex` and that their terms never
+ * decrease.
+ */
 function checkRuns({ prevIndex, runs }: Append, reader: ByteReader): void {
   let next = prevIndex + 1;
   let lastTerm = 0;
@@ -265,7 +272,7 @@ export function encodePeerMessage(message: PeerMessage, writer: ByteWriter): voi
   PEER_MESSAGE.write(writer, message);
 }
 
-/** About as many bytes as the message takes: what a writer should reserve. */
+/** Estimates the encoded size of a message, so that a writer can reserve capacity. */
 export function estimateBytes(message: PeerMessage): number {
   switch (message.type) {
     case 'forward':

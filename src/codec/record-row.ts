@@ -1,6 +1,7 @@
 /**
- * Rows of what the cluster remembers beside the tree: overrides, quotas, departures, audit, suspects. Their keys
- * follow the table's byte; numbers in keys are big endian, so that rows come in the order of their making.
+ * Codecs for the checkpoint rows that the cluster stores besides the tree: overrides, quotas,
+ * departures, audit entries, access rules and suspects. Each key starts with the table's byte.
+ * Numbers in keys are big-endian, so that rows sort in creation order.
  */
 import { type NamedRule, RULE_KINDS } from '../model/access.js';
 import {
@@ -22,7 +23,10 @@ import { isInstancePath } from './instance.js';
 import { RULE } from './rule.js';
 import { layout } from './struct.js';
 
-/** What an operator calls himself, and what he has proven to be: "ann as cert:ann". */
+/**
+ * Maximum size of an audit actor: the operator's declared name plus the authenticated identity, as
+ * in "ann as cert:ann".
+ */
 const AUDIT_WHO_BYTES_MAX = 2 * TEXT_BYTES_MAX + ' as '.length;
 
 const TWO_32 = 0x1_0000_0000;
@@ -31,7 +35,7 @@ export interface OverrideRow extends OverrideOf {
   readonly table: 'override';
 }
 
-/** What stands under it is counted, not stored. */
+/** A stored quota. Its usage is recomputed from the nodes rather than stored. */
 export interface QuotaRow {
   readonly table: 'quota';
   readonly path: string;
@@ -40,7 +44,7 @@ export interface QuotaRow {
 
 export interface DepartureRow extends Departure {
   readonly table: 'departure';
-  /** Position among the departures of its revision. */
+  /** The index of this departure among the departures of its revision. */
   readonly ordinal: number;
 }
 
@@ -56,25 +60,25 @@ export interface RuleRow extends NamedRule {
 export interface SuspectRow {
   readonly table: 'suspect';
   readonly path: string;
-  /** What timed out. */
+  /** Whether the instance's session or a health probe timed out. */
   readonly source: 'session' | 'probe';
   /** The revision and the leader's timestamp of the timeout. */
   readonly revision: Revision;
   readonly time: number;
-  /** The length of that timeout. */
+  /** The duration of the timeout that expired, in milliseconds. */
   readonly timeoutMs: number;
   /** The revision at which the instance was last registered. */
   readonly claimRevision: Revision;
-  /** The node's data and access list before the timeout. */
+  /** The node's data before the timeout. `acl` is its ACL at that time. */
   readonly data: Uint8Array;
   readonly acl: readonly AclEntry[];
-  /** The identities of the session that owned it. */
+  /** The identities of the session that owned the instance. */
   readonly identities: readonly string[];
 }
 
 export type RecordRow = OverrideRow | QuotaRow | DepartureRow | AuditRow | RuleRow | SuspectRow;
 
-/** The position of a reason is its number: append only. */
+/** The departure reasons, encoded by index. Append only. */
 const REASONS: readonly DepartureReason[] = [
   'closed',
   'disconnected',
@@ -95,13 +99,13 @@ export const OVERRIDE = layout<Override>({
   revision: COUNT,
 });
 
-/** Byte order of keys is the order of numbers. */
+/** A big-endian number for keys, so that byte order equals numeric order. */
 const IN_ORDER: Field<number> = {
   write: (writer, value) => writeBigEndian(value, writer),
   read: readBigEndian,
 };
 
-/** A part of a row, in its key or its value. */
+/** The codec for either the key or the value of a row. */
 interface Part<Row> {
   readonly write: (writer: ByteWriter, row: Row) => void;
   readonly read: (reader: ByteReader) => Partial<Row>;

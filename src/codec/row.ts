@@ -1,7 +1,8 @@
 /**
- * Rows of a checkpoint: every table of the state machine as ordered key and value. The first byte of a key
- * is its table; sessions stand before nodes, and a node before its descendants, so that rows read in key
- * order can be linked as they come. Decoding is total.
+ * Codec for checkpoint rows, which store every table of the state machine as ordered key-value
+ * pairs. The first byte of a key identifies the table. Sessions sort before nodes, and a node
+ * before its descendants, so rows read in key order can be linked in a single pass. Decoding never
+ * throws.
  */
 
 import type { Author } from '../model/audit-records.js';
@@ -40,7 +41,7 @@ import {
 export type { NodeRow, NodeTies } from './node-row.js';
 export type { AuditRow, DepartureRow, OverrideRow, QuotaRow, RuleRow } from './record-row.js';
 
-/** Tables by the first byte of the key. */
+/** Table ids, stored as the first byte of each key. */
 const ORIGIN_TABLE = 2;
 const SESSION_TABLE = 3;
 const NODE_TABLE = 5;
@@ -49,13 +50,13 @@ const PAST_TABLE = 10;
 
 const SECRET_HASH_BYTES = 32;
 
-/** A row as it is stored; both parts are the holder's to keep. */
+/** An encoded row. The receiver may retain both the key and the value. */
 export interface Row {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** What a session did with one seq. */
+/** The stored result of one session request, used to deduplicate retries. */
 export interface StoredOutcome {
   readonly seq: number;
   readonly bodyHash: number;
@@ -63,7 +64,10 @@ export interface StoredOutcome {
   readonly outcome: Outcome;
 }
 
-/** A session with the outcomes in its window, which have consecutive seqs and end at `lastSeq`. */
+/**
+ * A session with its deduplication window. The outcomes in the window have consecutive sequence
+ * numbers that end at `lastSeq`.
+ */
 export interface SessionRow {
   readonly table: 'session';
   readonly id: SessionId;
@@ -76,13 +80,16 @@ export interface SessionRow {
   readonly lastRevision: Revision;
   readonly label: string;
   readonly openedTime: number;
-  /** Who opened it, as shares are counted. */
+  /** The quota key of the client that opened the session. */
   readonly holder: string;
-  /** Through which it attached last. */
+  /** The member that the session last attached to. */
   readonly member: MemberId;
-  /** Empty: the default one. */
+  /** The session's namespace. Empty for the default namespace. */
   readonly namespace: string;
-  /** As whom it was attached, or something was made in it, last. Empty: nobody has said. */
+  /**
+   * The identities with which the session was last attached or last created something. Empty if
+   * none were recorded.
+   */
   readonly identities: readonly string[];
   readonly window: readonly StoredOutcome[];
 }
@@ -94,17 +101,20 @@ export interface OriginRow {
   readonly number: number;
 }
 
-/** The cluster version, once it was raised. */
+/** The row that stores the cluster version. It exists once the version has been raised. */
 export interface VersionRow {
   readonly table: 'version';
   readonly version: number;
-  /** The next needs no operator. */
+  /** If true, the next version is enabled without an operator request. */
   readonly isAuto: boolean;
 }
 
 export type StateRow = NodeRow | SessionRow | OriginRow | VersionRow | PastRow | RecordRow;
 
-/** The same. Quotas stand before nodes, which are counted as they come. */
+/**
+ * Table ids of the record tables. Quotas sort before nodes, so that usage can be counted while the
+ * nodes load.
+ */
 const RECORD_TABLES = {
   override: 4,
   quota: 1,
@@ -152,7 +162,7 @@ export function writePastKey(facts: PastFacts, writer: ByteWriter): void {
   writeBigEndian(facts.ordinal, writer);
 }
 
-/** All of the value but the row of the node. */
+/** Writes the value of a value history row, except for the embedded node row. */
 export function writePastHead(facts: PastFacts, writer: ByteWriter): void {
   writer.u8(ROW_FORMAT);
   writer.text(facts.path);
@@ -193,7 +203,10 @@ export function writeRowValue(row: StateRow, writer: ByteWriter): void {
   }
 }
 
-/** The row that exactly fills key and value. Its bytes are views on them. */
+/**
+ * Decodes a row that exactly fills its key and value. The byte fields of the result are views of
+ * the input.
+ */
 export function decodeRow(row: Row): StateRow | undefined {
   return decodeWhole(row, readRow);
 }
@@ -206,7 +219,7 @@ export function isSessionRow({ key }: Pick<Row, 'key'>): boolean {
   return key[0] === SESSION_TABLE;
 }
 
-/** Of the row of a node; undefined exactly when `decodeRow` says so. */
+/** Decodes the summary of a node row. Returns undefined exactly when `decodeRow` does. */
 export function decodeNodeTies(row: Row): NodeTies | undefined {
   return decodeWhole(row, (key, value) => {
     key.u8();
@@ -229,7 +242,10 @@ function decodeWhole<T>(row: Row, read: (key: ByteReader, value: ByteReader) => 
   }
 }
 
-/** Rows whose layout changes with a later cluster version begin with that one. */
+/**
+ * Checks the format byte. A row whose format changes in a later cluster version starts with that
+ * version instead.
+ */
 function expectFormat(value: ByteReader): void {
   if (value.u8() !== ROW_FORMAT) value.fail('unknown format of row');
 }
@@ -258,7 +274,10 @@ function readRow(key: ByteReader, value: ByteReader): StateRow {
   }
 }
 
-/** All of a session but its window, whose rows are summed one by one in the digest. */
+/**
+ * Writes a session row without its deduplication window, whose outcomes are added to the digest
+ * individually.
+ */
 export function writeSessionHeader(row: Omit<SessionRow, 'window'>, writer: ByteWriter): void {
   writer.u8(ROW_FORMAT);
   writer.raw(row.secretHash);
@@ -321,25 +340,25 @@ function readWindow(value: ByteReader): StoredOutcome[] {
   return window;
 }
 
-/** How a value ended. */
+/** Describes the change that overwrote or deleted a value in the value history. */
 export interface PastFacts {
   readonly path: string;
-  /** Of the change that ended it. */
+  /** The revision at which the value was overwritten or deleted. */
   readonly revision: Revision;
-  /** Position among the values that ended with it. */
+  /** The index among the values that were replaced at the same revision. */
   readonly ordinal: number;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** When the value was replaced, in Unix milliseconds by the leader's clock. */
   readonly time: number;
-  /** With its node; otherwise another value took its place. */
+  /** True if the node was deleted, false if its value was overwritten. */
   readonly isDeleted: boolean;
-  /** Who ended it. */
+  /** The author of the change that replaced the value. */
   readonly by: Author;
 }
 
-/** A value that a node had. Keys are in the order in which values ended. */
+/** A previous value of a node. Keys sort in the order in which the values were replaced. */
 export interface PastRow extends PastFacts {
   readonly table: 'past';
-  /** The value of the node's row as it stood. */
+  /** The node's encoded row value before the change. */
   readonly node: Uint8Array;
 }
 
@@ -356,7 +375,7 @@ function readPastRow(key: ByteReader, value: ByteReader): PastRow {
   return { table: 'past', path, revision, ordinal, time, isDeleted, by, node };
 }
 
-/** Of the row of a node; undefined: it is none. */
+/** Returns the data length of an encoded node row, or undefined if the row is malformed. */
 export function dataLengthIn(node: Uint8Array): number | undefined {
   return decodeWith(node, (reader) => {
     expectFormat(reader);

@@ -1,4 +1,7 @@
-/** Rules of access as they stand in the log and in the state. What a rule may say is checked before it gets there. */
+/**
+ * Codecs and validation for access rules in the log and the state. A rule is validated before it is
+ * written to either.
+ */
 
 import { parseIpRange } from '../lib/net/address.js';
 import {
@@ -26,7 +29,7 @@ import { parseGrant } from './grant.js';
 import { issuerProblem } from './issuer.js';
 import { layout, layouts, listOf } from './struct.js';
 
-/** With a password, as ZooKeeper writes it: in Base64. */
+/** Matches a ZooKeeper digest identity: a user name and a Base64 password hash. */
 const USER = /^digest:[^:]+:[A-Za-z0-9+/]+=*$/;
 const HASH = /^[0-9a-f]{64}$/;
 
@@ -37,7 +40,10 @@ const HAS_FORMER = 1;
 const HAS_TTL = 2;
 const HAS_RESET = 4;
 
-/** One byte says which optional fields follow, so a token without a TTL keeps its earlier bytes. */
+/**
+ * Codec for token rules. A flags byte marks the optional fields that follow, so a token without a
+ * TTL keeps its original encoding.
+ */
 const TOKEN: Field<TokenRule> = {
   write: (writer, token) => {
     const { roles, former, ttlMs, resetRevision } = token;
@@ -76,13 +82,13 @@ export const RULE: Field<Rule> = {
   problem: ruleProblem,
 };
 
-/** Of the rule beside it. */
+/** The name of a rule. It is validated according to the kind of the rule in the same command. */
 export const RULE_NAME: Field<string> = {
   ...TEXT,
   problem: (name, _, { rule }: { readonly rule: Rule }) => ruleNameProblem(rule.kind, name),
 };
 
-/** Why nothing can be called so. */
+/** Returns an error message if the name is invalid for this kind of rule. */
 function ruleNameProblem(kind: RuleKind, name: string): string | undefined {
   switch (kind) {
     case 'mode':
@@ -143,7 +149,10 @@ function rolesProblem(roles: readonly string[]): string | undefined {
   );
 }
 
-/** The service name becomes part of grants, where `*` is a wildcard and a space a separator. */
+/**
+ * Validates a `service:NAME` role. The service name becomes part of grants, where `*` is a wildcard
+ * and a space is a separator.
+ */
 function validateServiceRole(role: string): string | undefined {
   const service = serviceOfRole(role);
   if (service === undefined) return undefined;

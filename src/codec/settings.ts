@@ -1,6 +1,7 @@
 /**
- * A service's settings as the JSON that its node holds. Reading is tolerant (unknown members, members of
- * another type) and total: what is no JSON object gives `undefined`. No settings at all are no bytes.
+ * Encodes service settings as the JSON stored in the service's node. Decoding is tolerant of
+ * unknown and mistyped properties and never throws: data that is not a JSON object yields
+ * `undefined`. Empty settings are encoded as zero bytes.
  */
 import {
   NAME_BYTES_MAX,
@@ -36,7 +37,10 @@ export function decodeSettings(data: Uint8Array): ServiceSettings | undefined {
   };
 }
 
-/** Why these may not be set; a problem of size begins with "too large". */
+/**
+ * Returns an error message if the settings are invalid. Messages about size limits start with "too
+ * large".
+ */
 export function settingsProblem(settings: ServiceSettings): string | undefined {
   const { policy, minimumHealthy, fields } = settings;
   if (byteLength(policy) > NAME_BYTES_MAX) return `policy is longer than ${NAME_BYTES_MAX} bytes`;
@@ -69,7 +73,7 @@ function byteLength(text: string): number {
   return UTF8_ENCODER.encode(text).length;
 }
 
-/** As many as may be kept. */
+/** Parses the string-valued settings fields, keeping at most SETTINGS_FIELDS_MAX. */
 function fieldsOf(value: unknown): Readonly<Record<string, string>> {
   const fields = Object.entries(recordOf(value, textOf));
   return Object.fromEntries(fields.slice(0, SETTINGS_FIELDS_MAX));

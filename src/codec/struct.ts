@@ -1,12 +1,12 @@
 /**
- * Objects as bytes by a table: their properties one after another, in the order in which it has them. For what is written now and
- * then; rows and changes of nodes are written by hand.
+ * Schema-driven binary codecs for objects. Properties are encoded one after another in schema
+ * order. These codecs are for infrequent data; node rows and node writes have hand-written codecs.
  */
 import type { MemberId } from '../model/ids.js';
 import { type ByteReader, ByteWriter } from './byte-buffer.js';
 import type { Field } from './fields.js';
 
-/** Revisions and ids are numbers and texts as bytes. */
+/** Strips the brands from revisions and ids, which are encoded as plain numbers and strings. */
 type Plain<Value> = Value extends number
   ? number
   : Value extends MemberId
@@ -23,7 +23,9 @@ class Properties<Body> implements Field<Body> {
   readonly #all: readonly (Field<unknown> & { readonly name: keyof Body })[];
   readonly #begin: () => Body;
 
-  /** `begin`: makes an object with all that is known before. */
+  /**
+   * `createObject` returns the initial object, with the properties that are known before decoding.
+   */
   constructor(fields: object, begin: () => Body = () => ({}) as Body) {
     const entries = Object.entries(fields) as [keyof Body, Field<unknown>][];
     this.#all = entries.map(([name, field]) => ({ ...field, name }));
@@ -34,7 +36,7 @@ class Properties<Body> implements Field<Body> {
     for (const { name, write } of this.#all) write(writer, body[name]);
   };
 
-  /** What is not there is no property. */
+  /** Decodes an object. Properties that decode to undefined are omitted. */
   readonly read = (reader: ByteReader): Body => {
     const body = this.#begin();
     for (const { name, read } of this.#all) {
@@ -50,8 +52,9 @@ export function layout<Body>(fields: Fields<Body>): Field<Body> {
 }
 
 /**
- * `tag`: the property that tells them apart. The position of its value is written: append only. What is written all the time
- * has a field of its own in place of a table, which takes half as long.
+ * Creates a codec for a tagged union whose discriminant is the property `tag`. A variant is encoded
+ * by its index, so the table is append only. A frequent variant can supply a hand-written codec
+ * instead of a schema, which is twice as fast.
  */
 export function layouts<Tag extends string, Body extends Readonly<Record<Tag, string>>>(
   tag: Tag,
@@ -83,7 +86,10 @@ export function layouts<Tag extends string, Body extends Readonly<Record<Tag, st
   };
 }
 
-/** How many there are, then each item. An item takes `bytesEach` bytes at least; more than `countMax` are refused unread. */
+/**
+ * Creates a codec for a count-prefixed list. Each item takes at least `bytesEach` bytes. A list
+ * with more than `countMax` items is rejected before its items are read.
+ */
 export function listOf<Item>(
   field: Field<Item>,
   bytesEach = 1,
@@ -104,7 +110,9 @@ export function listOf<Item>(
   };
 }
 
-/** Whether it is there, then what it is. */
+/**
+ * Creates a codec for an optional value: a presence flag, followed by the value if it is present.
+ */
 export function maybe<Value>(field: Field<Value>): Field<Value | undefined> {
   return {
     write: (writer, value) => {

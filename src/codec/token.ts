@@ -1,10 +1,13 @@
 /**
- * Tokens as their bearers show them: "rct_NAME.SECRET". The cluster keeps only the hash of the secret. The beginning is
- * what scanners for leaked secrets look for.
+ * The text format of API tokens as clients present them: "rct_NAME.SECRET". The cluster stores only
+ * the hash of the secret. The prefix lets secret scanners recognize leaked tokens.
  */
 const PREFIX = 'rct_';
 const FORM = /^rct_(.+)\.([A-Za-z0-9_-]{43})$/;
-/** Tokens travel in headers, which hold nothing else. */
+/**
+ * Matches any character outside printable ASCII. Tokens are sent in headers, which allow no other
+ * characters.
+ */
 const FOREIGN = /[^ -~]/u;
 
 export function tokenText(name: string, secret: string): string {
@@ -18,7 +21,10 @@ export function parseToken(
   return name === undefined || secret === undefined ? undefined : { name, secret };
 }
 
-/** Why no header can hold it, without a word of it. */
+/**
+ * Returns an error message if the token contains a character that is invalid in a header. The
+ * message never includes the token.
+ */
 export function tokenProblem(text: string): string | undefined {
   const at = text.search(FOREIGN);
   if (at < 0) return undefined;

@@ -1,6 +1,6 @@
 /**
- * When the calls to a service are slow enough to report. `RollcallServiceSlow` in
- * `cluster/prometheus/rollcall.rules.yaml` has the same thresholds.
+ * Thresholds for reporting a service's calls as slow. The `RollcallServiceSlow` alert in
+ * `cluster/prometheus/rollcall.rules.yaml` uses the same values.
  */
 
 export interface CallsSeen {
@@ -8,13 +8,19 @@ export interface CallsSeen {
   readonly p99Ms: number;
 }
 
-/** Below a second nobody has to get up… */
+/** The p99 latency must exceed one second; anything less is not worth an alert. */
 export const SLOW_MS = 1_000;
-/** …and what takes long every day is as it is to be. */
+/**
+ * The p99 latency must also exceed its baseline by this factor, so that a service that is always
+ * slow is not reported.
+ */
 export const SLOW_TIMES_USUAL = 3;
 export const SLOW_PER_SECOND = 2;
 
-/** `usualP99Ms`: the median of its p99 over as long as is known. */
+/**
+ * Returns whether a service's calls are slow. `baselineP99Ms` is the median of its p99 over the
+ * available history.
+ */
 export function isSlow({ perSecond, p99Ms }: CallsSeen, usualP99Ms: number): boolean {
   return p99Ms > SLOW_MS && p99Ms > SLOW_TIMES_USUAL * usualP99Ms && perSecond >= SLOW_PER_SECOND;
 }

@@ -1,6 +1,7 @@
 /**
- * One past out of what each member remembers. All apply the same changes, so they tell of the same crowds, but one that
- * started in the middle of it has seen only the rest. And the past in words. Pure.
+ * Merges the recent events of all members into one timeline, and formats them. All members apply
+ * the same changes and so report the same bulk changes, but a member that started in the middle of
+ * one has seen only the rest. Has no side effects.
  */
 import type {
   AttributeName,
@@ -17,34 +18,40 @@ import { unreachable } from '../lib/assert.js';
 import { describeSession } from './names.js';
 import { count, describeDuration } from './units.js';
 
-/** A member's process began. */
+/** The start of a member's process. */
 export interface StartEvent {
   readonly type: 'start';
   readonly time: number;
   readonly member: string;
 }
 
-/** What an operator did. */
+/** An operator action from the audit log. */
 export interface ActEvent {
   readonly type: 'act';
   readonly time: number;
   readonly act: AuditView;
 }
 
-/** A warning or an error in the logs of members: one row while it goes on. */
+/** A warning or error from the members' logs. Repeats are merged into one event. */
 export interface SaidEvent extends LogLineEvent {
   readonly members: readonly string[];
   readonly count: number;
-  /** When it was said last. */
+  /** When the message was last logged. */
   readonly until: number;
 }
 
-/** With how many others who have the same in common stayed, where that is known. */
+/**
+ * A bulk change with, where known, the number of instances that share each common attribute and
+ * stayed registered.
+ */
 export interface ToldCrowd extends BulkChangeEvent {
   readonly stayed?: readonly CommonAttribute[];
 }
 
-/** `members`: who missed a leader, when the leader itself noticed nothing. */
+/**
+ * A leader change. `members` lists the members that lost contact with the leader, if the leader
+ * itself noticed nothing.
+ */
 export interface ToldLeader extends LeaderEvent {
   readonly members?: readonly string[];
 }
@@ -54,11 +61,11 @@ export type PastEvent = ToldCrowd | ToldLeader | SaidEvent | StartEvent | ActEve
 export interface Past {
   readonly members: readonly MemberEvents[];
   readonly acts: readonly AuditView[];
-  /** Milliseconds since 1970. */
+  /** The start of the time range, in Unix milliseconds. */
   readonly since: number;
 }
 
-/** Oldest first. */
+/** Merges the members' events and the audit entries into one list, oldest first. */
 export function mergePast({ members, acts, since }: Past): PastEvent[] {
   const starts = members
     .filter((one) => one.since >= since)
@@ -71,7 +78,10 @@ export function mergePast({ members, acts, since }: Past): PastEvent[] {
   return all.sort((a, b) => a.time - b.time);
 }
 
-/** Members repeat a refusal that goes on once a minute. */
+/**
+ * Log lines closer together than this are merged. Members repeat the log line for an ongoing
+ * rejection once a minute.
+ */
 const REPEAT_MS = 90_000;
 
 function saidBy(members: readonly MemberEvents[]): SaidEvent[] {
@@ -79,7 +89,7 @@ function saidBy(members: readonly MemberEvents[]): SaidEvent[] {
     events.flatMap((event) => (event.type === 'log' ? [{ ...event, member }] : [])),
   );
   const rows: SaidEvent[] = [];
-  /** Where the last row of each text stands. */
+  /** The index of the latest row for each distinct message. */
   const places = new Map<string, number>();
   for (const { member, ...line } of lines.sort((a, b) => a.time - b.time)) {
     const key = `${line.event} ${line.text}`;
@@ -96,7 +106,10 @@ function saidBy(members: readonly MemberEvents[]): SaidEvent[] {
   return rows;
 }
 
-/** Of crowds that overlap, the largest was seen whole. */
+/**
+ * Deduplicates the bulk changes that members report. Among overlapping ones it keeps the largest,
+ * which was observed in full.
+ */
 export function crowdsOf(members: readonly MemberEvents[]): BulkChangeEvent[] {
   const kept: { readonly crowd: BulkChangeEvent; readonly member: string }[] = [];
   const all = members.flatMap(({ member, events }) =>
@@ -115,18 +128,27 @@ function isSame({ crowd: a }: Seen, { crowd: b }: Seen): boolean {
   return a.type === b.type && a.time <= b.until && b.time <= a.until;
 }
 
-/** Members notice a new leader within a heartbeat; their clocks may differ by more. */
+/**
+ * Observations of one term within this window are the same leader change. Members notice a new
+ * leader within a heartbeat, but their clocks may differ by more.
+ */
 const TOGETHER_MS = 5_000;
 
 interface Notice {
   readonly event: LeaderEvent;
-  /** Who missed a leader, and the leader itself. */
+  /** The members that observed a period without a leader, plus the leader itself. */
   readonly by: readonly string[];
-  /** The first leader that a process found when it started may have led for long. */
+  /**
+   * Whether this is the first leader that a member found after starting. That leader may have been
+   * elected long before.
+   */
   readonly isFound: boolean;
 }
 
-/** That there is none counts only where no member knows a later one. */
+/**
+ * Merges the members' leader events. A "no leader" event is included only if no member knows of a
+ * later leader.
+ */
 function leadersOf(members: readonly MemberEvents[], since: number): ToldLeader[] {
   const hasWitness = members.some((one) => one.since < since);
   const notices = members.flatMap((one) => noticesOf(one, since));
@@ -150,7 +172,10 @@ function noticesOf({ member, since: startedAt, events }: MemberEvents, since: nu
   });
 }
 
-/** Those who were there first, then in the order of time. */
+/**
+ * Orders observations by reliability: those from members that were already running come first, then
+ * by time.
+ */
 function byWorth(a: Notice, b: Notice): number {
   return Number(a.isFound) - Number(b.isFound) || a.event.time - b.event.time;
 }
@@ -159,15 +184,18 @@ function isSameChange(a: LeaderEvent, b: LeaderEvent): boolean {
   return a.term === b.term && Math.abs(a.time - b.time) <= TOGETHER_MS;
 }
 
-/** A leader that hung, or was out of reach, comes back in the same term. */
+/**
+ * Returns whether an observation is a new leader change. A leader that was paused or unreachable
+ * returns in the same term, which counts as one.
+ */
 function isNews({ event, isFound }: Notice, changes: readonly Notice[]): boolean {
   if (event.leaderlessMs > 0 && !isFound) return true;
   return !changes.some((known) => known.event.term === event.term && known.event.time < event.time);
 }
 
 /**
- * The gap ends with the first that found the leader, and began with the first that missed one: who was asleep itself
- * noticed it only when it was over.
+ * Merges two observations of one change. The leaderless period starts when the first member lost
+ * the leader and ends when the first found it; a member that was paused noticed only afterwards.
  */
 function joined(a: Notice, b: Notice): Notice {
   const time = Math.min(a.event.time, b.event.time);
@@ -176,8 +204,9 @@ function joined(a: Notice, b: Notice): Notice {
 }
 
 /**
- * Whoever is elected notices it. One that did not has led all the time, as it sees it: it was asleep, or those who missed
- * it were cut off. So they are named.
+ * Adds the names of the members that lost the leader, if the leader saw no change itself. An
+ * elected member always notices its election, so in that case the leader was paused or those
+ * members were partitioned.
  */
 function tellLeader({ event, by }: Notice, members: readonly MemberEvents[]): ToldLeader {
   const { leader, time, leaderlessMs } = event;
@@ -194,16 +223,21 @@ function isLeader(event: ClusterEvent): event is LeaderEvent {
   return event.type === 'leader';
 }
 
-/** What so many per cent have in common explains more than chance. */
+/**
+ * An attribute shared by at least this percentage of the instances is unlikely to be a coincidence.
+ */
 const COMMON_PERCENT = 80;
 
-/** In a word, as the column shows it. */
+/** Returns the event's kind as one word, for the kind column. */
 export function kindOf(event: PastEvent): string {
   if (event.type === 'log') return event.level === 'warn' ? 'warning' : 'error';
   return event.type === 'act' ? event.act.action : event.type;
 }
 
-/** What instances that came or went together have in common comes first. */
+/**
+ * Describes an event in one line. For a bulk change, the attributes that its instances have in
+ * common come first.
+ */
 export function describeEvent(event: PastEvent): string {
   switch (event.type) {
     case 'start':
@@ -227,12 +261,12 @@ export function describeEvent(event: PastEvent): string {
 
 function describeSaid({ members, text, count: times, time, until }: SaidEvent): string {
   const said = `${members.join(', ')}: ${text}`;
-  // Each once: the names say as much.
+  // Omit the count if each member logged the message once, since the names already show that.
   if (times === members.length) return said;
   return `${said} (${times} times${describeSpan(until - time)})`;
 }
 
-/** Empty: at once. */
+/** Formats a time span as " within 5s", or returns an empty string if it is under a second. */
 export function describeSpan(ms: number): string {
   return ms >= 1_000 ? ` within ${describeDuration(ms)}` : '';
 }
@@ -243,7 +277,7 @@ function describeAct({ act }: ActEvent): string {
   return [subjectOf(act), by, why].filter((part) => part !== '').join(' ');
 }
 
-/** As the other commands name it. */
+/** Formats the subject of an audit entry as other commands display it. */
 export function subjectOf({ action, subject }: Pick<AuditView, 'action' | 'subject'>): string {
   return action === 'revoke' ? `session ${describeSession(Number(subject))}` : subject;
 }
@@ -265,7 +299,10 @@ function describeCrowd(crowd: ToldCrowd): string {
   return common === '' ? `${who}` : `${who}: ${common}`;
 }
 
-/** "all of zone b; version 4 (100 others stayed); expired; web 120, api 80". */
+/**
+ * Describes what the instances of a bulk change have in common, such as "all of zone b; version 4
+ * (100 others stayed); expired; web 120, api 80".
+ */
 export function describeCommon({
   commonAttributes,
   stayed,
@@ -293,7 +330,10 @@ export function describeCommon({
     .join('; ');
 }
 
-/** The largest with their numbers, unless there is only one. */
+/**
+ * Lists the most frequent values with their counts. A single value that covers all instances is
+ * given without a count.
+ */
 function listed(shares: readonly CommonAttribute[], sample: number): string {
   if (shares.length === 1 && shares[0]!.count === sample) return shares[0]!.value;
   const rest = sample - shares.reduce((sum, share) => sum + share.count, 0);
@@ -301,22 +341,28 @@ function listed(shares: readonly CommonAttribute[], sample: number): string {
   return [...parts, ...(rest > 0 && parts.length > 0 ? [count(rest, 'other')] : [])].join(', ');
 }
 
-/** Rejects where it cannot be seen: whoever may see events need not be allowed to see this. */
+/**
+ * Reads a service's instances. It may reject, because a user who can see events may not have
+ * permission to read the service.
+ */
 export type ReadRoll = (service: string) => Promise<readonly Instance[]>;
 
-/** Of the traits that an instance shows by itself. */
+/** Getters for the common attributes that can be read from an instance itself. */
 const SHOWN = {
   zone: ({ zone }: Instance) => zone,
   host: ({ address }: Instance) => address,
   version: ({ tags }: Instance) => tags.version,
 } as const;
 
-/** Those who are gone: whoever was replaced is there. */
+/**
+ * The event types in which instances leave the catalog. A replaced instance is still registered.
+ */
 const GONE = new Set(['lost', 'left']);
 
 /**
- * Whether what vanished instances have in common explains why: zone b does when nobody of zone b stayed, and version 4
- * does not when a hundred others of version 4 did. Adds who stayed where that can be said. The rolls are read once each.
+ * Adds to each bulk departure how many instances with the same attributes stayed, where that can be
+ * determined. This shows whether an attribute explains the departure: zone b does if no instance of
+ * zone b stayed, and version 4 does not if a hundred others stayed. Each service is read once.
  */
 export async function tellStayed(
   readRoll: ReadRoll,
@@ -343,7 +389,10 @@ function isLoss(event: PastEvent): event is BulkChangeEvent {
   return GONE.has(event.type) && (event as BulkChangeEvent).count > 1;
 }
 
-/** Undefined: there were more than are named, so nobody can say who stayed. */
+/**
+ * Returns the services affected by a bulk change, or undefined if the event does not name all of
+ * them.
+ */
 function servicesOf({ commonAttributes, sample }: BulkChangeEvent): string[] | undefined {
   const services = commonAttributes.filter(({ name }) => name === 'service');
   const named = services.reduce((sum, { count }) => sum + count, 0);

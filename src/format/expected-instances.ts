@@ -5,12 +5,12 @@ type StateCounts = Readonly<
   Record<'expected' | 'up' | 'starting' | 'draining' | 'down' | 'suspect' | 'lost', number>
 >;
 
-/** "1 of 10 UP"; "1 UP" where nobody has said how many there are to be. */
+/** Formats the UP count: "1 of 10 UP", or "1 UP" if no expected count is set. */
 export function describeUp({ expected, up }: Pick<StateCounts, 'expected' | 'up'>): string {
   return expected === 0 ? `${up} UP` : `${up} of ${expected} UP`;
 }
 
-/** "1 of 10 UP, 2 DRAINING". */
+/** Formats all non-zero instance counts, such as "1 of 10 UP, 2 DRAINING". */
 export function describeStates(summary: StateCounts): string {
   const { starting, draining, down, suspect, lost } = summary;
   const others = {
@@ -26,7 +26,10 @@ export function describeStates(summary: StateCounts): string {
   return [describeUp(summary), ...named].join(', ');
 }
 
-/** Where a rollout stands, the same on the command line and on the page: `since` when is said beside it. */
+/**
+ * Describes the state of a rollout, for both the CLI and the web UI. The caller adds the `since`
+ * time.
+ */
 export function describeRollout({ split, state, steps, reason }: Rollout): string {
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;

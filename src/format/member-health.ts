@@ -1,31 +1,40 @@
 /**
- * How each member stands: whether it follows the leader, and if not, what is in its way and what helps. Pure. A
- * member that answers and does not follow is as good as dead to the cluster: it counts for no majority.
+ * Evaluates member health: whether each member follows the leader and, if not, why and what to do.
+ * A member that responds but does not follow counts toward no majority, so it is as good as down.
+ * Has no side effects.
  */
 import type { MemberStatusView, MemberSummary } from '../client/index.js';
 import { EXPIRY_WARNING_MS } from '../model/access.js';
 import { describeSurvival, quorumSize } from '../model/membership.js';
 import { isOpenToStrangers } from '../model/peer-messages.js';
 
-/** What came of asking a member from here. That may say more of our own way than of the member. */
+/**
+ * The result of contacting a member from this machine. It may say more about the local network than
+ * about the member.
+ */
 export type Reach = 'yes' | 'refused' | 'no answer' | 'another cluster';
 
 export interface MemberView {
-  /** As another member hears it, or as it says itself. */
+  /** The member as reported by another member, or by itself. */
   readonly member: MemberSummary;
-  /** Name of that other member. */
+  /** The name of the member that reported `member`. */
   readonly heardBy: string;
-  /** What it says of itself; undefined: it did not answer in time. */
+  /** The member's own status, or undefined if it did not respond in time. */
   readonly view: MemberStatusView | undefined;
-  /** How far its clock is ahead of the one here, and how exactly that is known; undefined: as above. */
+  /**
+   * How far the member's clock is ahead of the local one, and the margin of error. Undefined if it
+   * did not respond.
+   */
   readonly clock: { readonly aheadMs: number; readonly withinMs: number } | undefined;
   readonly fromHere: Reach;
-  /** Id of the other cluster that answers at its address. */
+  /** The ID of a different cluster that responds at the member's address, if any. */
   readonly stranger?: string;
 }
 
 export interface Picture {
-  /** What the member says whose word counts: one with a quorum, where one answers. */
+  /**
+   * The status that is treated as authoritative: that of a member with a quorum, if any responds.
+   */
   readonly standing: MemberStatusView;
   readonly members: readonly MemberView[];
 }
@@ -35,42 +44,54 @@ export type Standing = Pick<
   'name' | 'leader' | 'hasQuorum' | 'clusterVersion' | 'autoUpgrade'
 >;
 
-/** Roles of one that the leader has heard of lately. */
+/** The roles of a member that has recently been in contact with the leader. */
 const WITH_LEADER: ReadonlySet<string> = new Set(['leader', 'follower', 'learner', 'quarantined']);
 
-/** Where it says nothing itself, the word of the member that hears it counts. */
+/**
+ * Returns whether a member follows the current leader. If it did not respond itself, the other
+ * member's report is used.
+ */
 export function follows({ member, view }: MemberView, { leader, hasQuorum }: Standing): boolean {
   if (leader === undefined || !hasQuorum) return false;
   if (view === undefined) return WITH_LEADER.has(member.role);
   return view.hasQuorum && view.leader === leader;
 }
 
-/** By the word of another member: it was not heard of lately. */
+/** Returns whether another member reports this one as unreachable. */
 function isSilent({ role }: Pick<MemberSummary, 'role'>): boolean {
   return role === 'unreachable';
 }
 
-/** Neither says anything itself, nor does the other member hear it. */
+/** Returns whether a member neither responds itself nor is reachable by the reporting member. */
 export function isAbsent({ member, view }: MemberView): boolean {
   return view === undefined && isSilent(member);
 }
 
 const SOUND = 'ok';
 
-/** One that is absent has its own red word already. */
+/**
+ * Returns whether a member's disk is healthy. An absent member passes, because it is already
+ * flagged as absent.
+ */
 export function isSound(row: MemberView): boolean {
   const { disk } = row.view ?? row.member;
   return isAbsent(row) || disk === SOUND || disk === '';
 }
 
-/** Entries that are committed and that it has not applied; undefined: nobody knows. */
+/**
+ * Returns the number of committed entries that a member has not applied, or undefined if it is
+ * unknown.
+ */
 export function behindOf(row: MemberView, all: readonly MemberView[]): number | undefined {
   if (isAbsent(row)) return undefined;
   const committed = Math.max(...all.map(({ member, view }) => (view ?? member).commitIndex));
   return Math.max(0, committed - (row.view ?? row.member).appliedIndex);
 }
 
-/** `all`: it has nothing yet, and revisions need not count from 1. */
+/**
+ * Formats a member's lag. It is "all" for a member that has applied nothing, because revisions need
+ * not start at 1.
+ */
 export function describeBehind(row: MemberView, all: readonly MemberView[]): string {
   const behind = behindOf(row, all);
   return behind && (row.view ?? row.member).appliedIndex === 0 ? 'all' : `${behind ?? ''}`;
@@ -81,13 +102,16 @@ const votersOf = (all: readonly MemberView[]) => all.filter(({ member }) => memb
 const countFollowing = (standing: Standing, all: readonly MemberView[]) =>
   all.filter((row) => follows(row, standing)).length;
 
-/** A quorum has just confirmed the leader, though some of it were too slow to say so themselves. */
+/**
+ * Returns whether a quorum has just confirmed the leader although fewer voters reported following
+ * it, because some responded too slowly.
+ */
 export function isHalfTold(standing: Standing, all: readonly MemberView[]): boolean {
   const voters = votersOf(all);
   return standing.hasQuorum && countFollowing(standing, voters) < quorumSize(voters.length);
 }
 
-/** "3 of 3 members follow r1". */
+/** Formats how many members follow the leader, such as "3 of 3 members follow r1". */
 export function describeFollowing(standing: Standing, all: readonly MemberView[]): string {
   const following = isHalfTold(standing, all)
     ? `at least ${quorumSize(votersOf(all).length)}`
@@ -95,14 +119,20 @@ export function describeFollowing(standing: Standing, all: readonly MemberView[]
   return `${following} of ${all.length} members follow ${standing.leader}`;
 }
 
-/** So many voters say that they have no quorum that there is none. Otherwise those that are not heard may have one. */
+/**
+ * Returns whether so many voters report no quorum that none can exist. Otherwise the members that
+ * did not respond may have one.
+ */
 export function isWithoutQuorum(standing: Standing, all: readonly MemberView[]): boolean {
   const voters = votersOf(all);
   const lacking = voters.filter(({ view }) => view?.hasQuorum === false);
   return !standing.hasQuorum && lacking.length >= quorumSize(voters.length);
 }
 
-/** What the cluster survives now, how many are to vote where that is not so yet, and who has no vote. */
+/**
+ * Describes the cluster's current failure tolerance, the target number of voters if it differs, and
+ * any non-voting members.
+ */
 export function describeFailures(
   standing: Standing & Pick<MemberStatusView, 'targetVoters'>,
   all: readonly MemberView[],
@@ -130,7 +160,7 @@ function describeWrites(standing: Standing, all: readonly MemberView[]): string 
     : `no writes: ${told}, and they have no leader`;
 }
 
-/** The builds that run, the cluster version that they write, and what keeps that from rising. */
+/** Describes the running builds, the cluster version, and what prevents it from being raised. */
 export function describeVersion(
   { clusterVersion, autoUpgrade }: Standing,
   views: readonly MemberView[],
@@ -138,7 +168,7 @@ export function describeVersion(
   const builds = new Set(views.flatMap(({ member }) => member.version || []));
   const text = [[...builds].sort().join(' and '), `cluster version ${clusterVersion}`].join(', ');
   const isKnown = ({ member }: MemberView) => member.maxSupportedVersion > clusterVersion;
-  // Worth knowing before an upgrade: the way back ends without a word.
+  // Worth knowing before an upgrade: an automatic raise silently removes the option to downgrade.
   const alone = autoUpgrade ? ', and rises by itself' : '';
   if (!views.some(isKnown)) return `${text}${alone}`;
   const behind = views.filter((row) => !isKnown(row)).map(({ member }) => member.name);
@@ -149,7 +179,7 @@ export function describeVersion(
   return `${text} until these are upgraded too: ${behind.join(', ')}${alone}`;
 }
 
-/** What it does, in a word or two. */
+/** Describes a member's current role in a word or two. */
 export function describeRole({ member, view }: MemberView): string {
   if (view === undefined) return isSilent(member) ? 'no answer' : member.role;
   if (member.role === 'learner' && view.leader !== undefined) return `learns from ${view.leader}`;
@@ -158,12 +188,15 @@ export function describeRole({ member, view }: MemberView): string {
 }
 
 export interface Trouble {
-  /** Said of the member. */
+  /** The problem, as a phrase that follows the member's name. */
   readonly what: string;
   readonly hint: string;
 }
 
-/** Why it does not follow, and what helps, in one sentence; undefined when it does. */
+/**
+ * Describes why a member does not follow the leader and what to do, in one sentence. Returns
+ * undefined if there is no problem.
+ */
 export function troubleOf(row: MemberView, standing: Standing): string | undefined {
   const trouble = troubleIn(row, standing);
   return trouble && `${row.member.name} ${trouble.what}: ${trouble.hint}`;
@@ -181,7 +214,10 @@ export function troubleIn(row: MemberView, standing: Standing): Trouble | undefi
   };
 }
 
-/** Nobody is told to end a process that may work. */
+/**
+ * Returns the issue for an absent member. The hints never suggest stopping a process that may be
+ * working.
+ */
 function troubleOfAbsent(
   { member, heardBy, fromHere, stranger }: MemberView,
   { clusterVersion, hasQuorum }: Standing,
@@ -210,7 +246,10 @@ function troubleOfAbsent(
 
 const REVIVE =
   'restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join';
-/** Whoever has no quorum may be cut off himself, and those that he does not hear may work. */
+/**
+ * The hint for when there is no quorum. The reporting member may itself be partitioned, and the
+ * unreachable ones may be working.
+ */
 const LOOK_FIRST =
   'see on its machine whether it runs; start it if it does not, and leave its disk as it is';
 
@@ -224,7 +263,10 @@ export type OpenTo = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
 export const PROOF_REMEDY =
   'give all members certificates or a join secret, one after the other: see "Authenticate members" in docs/operations/clustering.md';
 
-/** Of one that lets in strangers, while rules keep out clients without a role. */
+/**
+ * Returns an issue if a member accepts unauthenticated peers although access rules are enforced for
+ * clients.
+ */
 export function openPortTrouble(
   member: OpenTo,
   { accessMode }: Pick<MemberStatusView, 'accessMode'>,
@@ -235,7 +277,10 @@ export function openPortTrouble(
   return { what, hint: PROOF_REMEDY };
 }
 
-/** Of one that ends soon, or has ended. `now`: milliseconds since 1970. */
+/**
+ * Returns an issue if a member's certificate expires soon or has expired. `now` is in Unix
+ * milliseconds.
+ */
 export function certificateTrouble(
   { name, certificateExpiresAt }: Pick<MemberStatusView, 'name' | 'certificateExpiresAt'>,
   now: number,
@@ -248,12 +293,13 @@ export function certificateTrouble(
   return { what: `its certificate ${what}`, hint };
 }
 
-/** The others show a member that has died as it was until they notice: within this time. */
+/** The other members keep reporting a failed member as healthy for up to this long. */
 const NOTICED_WITHIN_MS = 3_000;
 
 /**
- * Why no member should be taken down now; undefined: one may. `committed`: the newest revision when they were looked at
- * a moment ago, which each is to have by now. `silentMs`: for how long a member has answered nothing, by its name.
+ * Returns the reason why no member should be taken down now, or undefined if it is safe.
+ * `committed` is the latest revision seen a moment ago, which every member should have applied by
+ * now. `getUnresponsiveMs` returns how long the named member has not responded.
  */
 export function whyNotNow(
   { standing, members }: Picture,

@@ -1,4 +1,4 @@
-/** How single things are named: an instance by its state and place, a session by its number. */
+/** Formats an instance's state and address, and session IDs. */
 import { formatHostPort } from '../lib/net/address.js';
 
 export { shownState } from '../model/instance.js';
@@ -8,7 +8,7 @@ export function place(instance: { readonly address: string; readonly port: numbe
   return formatHostPort(address, port);
 }
 
-/** Hexadecimal, so that nobody takes it for a revision. */
+/** Formats a session ID in hexadecimal, so that it is not mistaken for a revision. */
 export function describeSession(id: number): string {
   return `0x${id.toString(16)}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Each reason for which a registration ends, as a sentence and as what to do about it. Total: a new reason
- * without words does not compile. Pure.
+ * Formats each reason for which a registration ends, as a description and a hint. The table is
+ * exhaustive: a new reason does not compile without its texts. Has no side effects.
  */
 import type { DepartureView } from '../client/index.js';
 import { TOKEN_EXPIRED } from '../model/audit-records.js';
@@ -11,7 +11,7 @@ import { describeDuration } from './units.js';
 type Reason = DepartureView['reason'];
 
 interface Words {
-  /** After a colon. */
+  /** Returns the description, as a phrase that follows a colon. */
   readonly says: (departure: DepartureView) => string;
   readonly advice: (departure: DepartureView) => string;
 }
@@ -78,12 +78,18 @@ const WORDS: Readonly<Record<Reason, Words>> = {
   },
 };
 
-/** A served suspect belongs to a placeholder session, whose timeout no client can ask for. */
+/**
+ * Returns whether the instance was served as a suspect. A suspect belongs to a placeholder session,
+ * whose timeout no client can request.
+ */
 function wasServedSuspect({ sessionTimeoutMs }: DepartureView): boolean {
   return sessionTimeoutMs === SUSPECT_TIMEOUT_MS_MAX;
 }
 
-/** As after a restart, or a session that was lost: nobody else took the place. */
+/**
+ * Returns whether the instance was replaced by a registration from its own address, as after a
+ * restart or a lost session.
+ */
 function isItself(departure: DepartureView): boolean {
   return departure.actor === place(departure);
 }
@@ -116,7 +122,7 @@ export function adviseOn(departure: DepartureView): string {
   return wordsFor(departure).advice(departure);
 }
 
-/** A newer member may know more reasons. */
+/** The fallback for a reason that only a newer member knows. */
 function unknown(reason: string): Words {
   return { says: () => reason, advice: () => 'the member is newer than this command: upgrade it' };
 }

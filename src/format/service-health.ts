@@ -20,18 +20,23 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   ok: () => '',
 };
 
-/** "30 % of the calls fail". Empty for a healthy service that has instances. */
+/**
+ * Describes the reason for a service's health, such as "30 % of the calls fail". Empty for a
+ * healthy service that has instances.
+ */
 export function describeHealthReason(summary: Summary): string {
   return REASONS[summary.reason](summary);
 }
 
-/** "degraded, 30 % of the calls fail" */
+/** Describes a service's health with its reason, such as "degraded, 30 % of the calls fail". */
 export function describeHealth(summary: Summary): string {
   const reason = describeHealthReason(summary);
   return reason === '' ? summary.health : `${summary.health}, ${reason}`;
 }
 
-/** "web is degraded, 30 % of the calls fail (3 UP)" */
+/**
+ * Describes a service's health in full, such as "web is degraded, 30 % of the calls fail (3 UP)".
+ */
 export function describeServiceHealth(service: string, summary: Summary): string {
   return `${service} is ${describeHealth(summary)} (${describeStates(summary)})`;
 }

@@ -7,7 +7,9 @@ type TokenStatus = Pick<MemberStatusView, 'expiringTokens' | 'expiringTokenCount
 
 const NAMES_SHOWN_MAX = 3;
 
-/** Returns undefined if the member reports no token to this client. */
+/**
+ * Returns a warning about expiring tokens, or undefined if the member reports none to this client.
+ */
 export function tokenWarning(status: TokenStatus): Trouble | undefined {
   const { expiringTokens, expiringTokenCount, time } = status;
   const shown = expiringTokens.slice(0, NAMES_SHOWN_MAX);
@@ -30,7 +32,10 @@ function describeExpiry(leftMs: number): string {
     : `expired ${describeDuration(-leftMs)} ago`;
 }
 
-/** `name` is "NAMESPACE/NAME" for a token of another namespace than the default. */
+/**
+ * Returns the command that rotates a token. `name` is "NAMESPACE/NAME" for a token outside the
+ * default namespace.
+ */
 function rotateCommand(name: string): string {
   const slash = name.indexOf('/');
   const namespace = slash < 0 ? '' : ` --namespace ${name.slice(0, slash)}`;

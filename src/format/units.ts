@@ -1,9 +1,12 @@
-/** Bytes as people type and read them, in steps of 1024: 512, 10K, 1.5M, 2GiB. Pure. */
+/**
+ * Parses and formats sizes, counts, durations and times. Sizes use multiples of 1024: 512, 10K,
+ * 1.5M, 2GiB.
+ */
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 const STEP = 1024;
 const SIZE = /^(\d+(?:\.\d+)?)\s*(?:([KMGT])(?:i?B)?|B)?$/i;
 
-/** Bytes, or undefined when it is no size. */
+/** Parses a size into bytes. Returns undefined if the text is not a valid size. */
 export function parseSize(text: string): number | undefined {
   const match = SIZE.exec(text.trim());
   if (match === null) return undefined;
@@ -13,7 +16,7 @@ export function parseSize(text: string): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 
-/** 17 B, 3.4 KiB, 120 MiB: three digits say enough. */
+/** Formats a size with about three significant digits: 17 B, 3.4 KiB, 120 MiB. */
 export function describeSize(bytes: number): string {
   let value = bytes;
   let unit = 0;
@@ -31,12 +34,12 @@ export function describeLatency(ms: number): string {
   return ms < 999.5 ? `${round(ms)} ms` : `${round(ms / 1_000)} s`;
 }
 
-/** "1 node", "2 nodes". */
+/** Formats a count with its noun: "1 node", "2 nodes". */
 export function count(number: number, one: string, many = `${one}s`): string {
   return `${number} ${number === 1 ? one : many}`;
 }
 
-/** The two largest units that say something: 850ms, 12s, 3m20s, 5h4m, 2d3h. */
+/** Formats a duration in its two largest units: 850ms, 12s, 3m20s, 5h4m, 2d3h. */
 export function describeDuration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)}ms`;
   const seconds = Math.floor(ms / 1_000);
@@ -52,14 +55,17 @@ function pair(...[large, largeUnit, small, smallUnit]: [number, string, number, 
   return small === 0 ? `${large}${largeUnit}` : `${large}${largeUnit}${small}${smallUnit}`;
 }
 
-/** 14:02:11, or 2026-11-21 14:02:11. */
+/** Formats a local time, adding the date unless it is today: 14:02:11 or 2026-11-21 14:02:11. */
 export function describeTime(time: number, now: number): string {
   const date = new Date(time);
   const clock = date.toTimeString().slice(0, 8);
   return day(date) === day(new Date(now)) ? clock : `${day(date)} ${clock}`;
 }
 
-/** "3m20s ago (14:02:11)". Clocks differ: what seems to come is now. */
+/**
+ * Formats a past time, such as "3m20s ago (14:02:11)". A future time, caused by clock skew, counts
+ * as now.
+ */
 export function describeAgo(time: number, now: number): string {
   return `${describeAge(time, now)} ago (${describeTime(time, now)})`;
 }
@@ -68,7 +74,7 @@ export function describeAge(time: number, now: number): string {
   return describeDuration(Math.max(0, now - time));
 }
 
-/** What stands until lifted has 0. */
+/** Formats when an override expires. `until` is 0 for one that remains until it is removed. */
 export function describeUntil(until: number, now: number): string {
   if (until === 0) return 'until `rollcall undrain`';
   const left = until > now ? ` (${describeDuration(until - now)})` : '';

@@ -1,6 +1,7 @@
 /**
- * Assertions stay on in production: a member that has broken an invariant stops rather than goes on
- * in a wrong state. Programmer errors only; what a caller or a peer can cause is never asserted.
+ * Assertions stay enabled in production, so that a member with a broken invariant stops instead of
+ * continuing in a wrong state. Use them only for programmer errors, never for conditions that a
+ * client or peer can cause.
  */
 
 export class AssertionError extends Error {
@@ -11,7 +12,7 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }
 
-/** Ends every exhaustive switch: adding a variant without handling it does not compile. */
+/** Exhaustiveness check for the end of a switch: an unhandled variant becomes a compile error. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${JSON.stringify(value)}`);
 }

@@ -1,6 +1,6 @@
 /**
- * How long to wait before trying again: exponential with full jitter, so that a thousand that lost the same
- * member, or the same leader, do not come back at the same moment. Randomness is passed in.
+ * Exponential backoff with full jitter, so that many clients that lost the same member or leader do
+ * not retry at the same time. The caller supplies the random source.
  */
 import type { Random } from './environment.js';
 
@@ -20,7 +20,10 @@ export function equalJitterDelayMs(backoff: Backoff, failures: number, random: R
   return halfMs + random.below(Math.floor(halfMs) + 1);
 }
 
-/** Uniform in [1, base · 2^failures], capped; `failures` counts from 0. */
+/**
+ * Returns a delay that is uniform in [1, min(maxMs, baseMs · 2^failures)]. `failures` counts from
+ * 0.
+ */
 export function delayMs(backoff: Backoff, failures: number, random: Random): number {
   const ceiling = exponentialDelayMs(backoff, failures);
   return 1 + random.below(Math.max(1, Math.floor(ceiling)));

@@ -1,19 +1,20 @@
 /**
- * Names near to one that was not found. Pure, and its work is bounded: at most so many candidates, each
- * compared only along the band of the distance that is still near.
+ * "Did you mean" suggestions for a name that was not found. The work is bounded: it checks a
+ * limited number of candidates, each with a banded edit distance.
  */
 
-/** Beyond this many a name is no longer looked for: an answer about a typo may not take seconds. */
+/** Maximum number of candidates to check, so that reporting a typo never takes seconds. */
 const CANDIDATES_MAX = 20_000;
 const NEAR_MAX = 3;
 const DISTANCE_MAX = 3;
-/** A shorter beginning fits too much. */
+/** Minimum input length for prefix matches. A shorter prefix matches too many names. */
 const BEGINNING_LENGTH_MIN = 2;
 
-/** The nearest first, three at most. */
+/** Returns up to three similar names, closest first. */
 export function nearNames(wanted: string, candidates: Iterable<string>): string[] {
   const text = wanted.toLowerCase();
-  // Of one character every other is a typo.
+  // Allow no edits for a single character, because every other character would be within distance
+  // 1.
   const limit = text.length < 2 ? 0 : Math.min(DISTANCE_MAX, Math.max(1, (text.length / 3) | 0));
   const found: { name: string; distance: number }[] = [];
   let left = CANDIDATES_MAX;
@@ -27,7 +28,10 @@ export function nearNames(wanted: string, candidates: Iterable<string>): string[
   return found.slice(0, NEAR_MAX).map(({ name }) => name);
 }
 
-/** "; did you mean web or wall?", or nothing. */
+/**
+ * Formats suggestions as "; did you mean web or wall?", or returns an empty string if there are
+ * none.
+ */
 export function describeNear(names: readonly string[]): string {
   if (names.length === 0) return '';
   const last = names.at(-1)!;
@@ -35,7 +39,10 @@ export function describeNear(names: readonly string[]): string {
   return `; did you mean ${list}?`;
 }
 
-/** A name that begins with what was typed is a near one too, though further than any typo. */
+/**
+ * Returns the edit distance, or undefined if the name is not similar. A prefix match also counts,
+ * but ranks after all typos.
+ */
 function closeness(wanted: string, name: string, limit: number): number | undefined {
   const distance = editDistance(wanted, name, limit);
   if (distance !== undefined) return distance;
@@ -44,8 +51,8 @@ function closeness(wanted: string, name: string, limit: number): number | undefi
 }
 
 /**
- * Damerau and Levenshtein: characters put in, left out, replaced, or two neighbours swapped. undefined:
- * more than `limit`.
+ * Returns the Damerau-Levenshtein distance (insertions, deletions, substitutions and adjacent
+ * transpositions), or undefined if it exceeds `limit`.
  */
 export function editDistance(a: string, b: string, limit: number): number | undefined {
   if (Math.abs(a.length - b.length) > limit) return undefined;
@@ -64,12 +71,15 @@ export function editDistance(a: string, b: string, limit: number): number | unde
 interface Progress {
   readonly i: number;
   readonly limit: number;
-  /** Rows of the characters before: the last one and the one before that. */
+  /** The previous two rows of the edit distance matrix. */
   readonly last: readonly number[];
   readonly before: readonly number[];
 }
 
-/** Outside the band every distance is above the limit. */
+/**
+ * Computes one matrix row, only within the diagonal band. Distances outside the band always exceed
+ * the limit.
+ */
 function nextRow(a: string, b: string, { i, limit, last, before }: Progress): number[] {
   const row = new Array<number>(b.length + 1).fill(limit + 1);
   row[0] = i;

@@ -1,6 +1,6 @@
 /**
- * Durations as people type them: 500ms, 10s, 2m, 1h, 7d, and sums like 1m30s. A bare number is seconds, as
- * for sleep, timeout and curl.
+ * Parses human-readable durations such as 500ms, 10s, 2m, 1h, 7d and 1m30s. A bare number means
+ * seconds, as in sleep, timeout and curl.
  */
 const UNIT_MS: Readonly<Record<string, number>> = {
   ms: 1,
@@ -14,7 +14,7 @@ const SECONDS = /^\d+(?:\.\d+)?$/;
 const WHOLE = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
 const PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
 
-/** Milliseconds, or undefined when it is not a duration. */
+/** Returns the duration in milliseconds, or undefined if the text is not a valid duration. */
 export function parseDuration(text: string): number | undefined {
   if (SECONDS.test(text)) return parseDuration(`${text}s`);
   if (!WHOLE.test(text)) return undefined;

@@ -1,33 +1,37 @@
 /**
- * The only doors to the outside. Each has a real implementation at an edge and a twin in memory that
- * models its failures. Nothing below `server` touches a clock, a random source, a disk or a socket.
+ * Interfaces to the environment: time, randomness, logging and disk. Each has a real implementation
+ * and an in-memory fake that simulates its failures. Code below `server` never accesses a clock,
+ * random source, disk or socket directly.
  */
 
 export interface Clock {
-  /** Monotonic milliseconds, fractional; only differences mean anything. */
+  /** Returns the monotonic time in fractional milliseconds. Only differences are meaningful. */
   nowMs(): number;
-  /** Milliseconds since 1970; may jump either way. For stamps, never for deadlines. */
+  /**
+   * Returns the wall-clock time in milliseconds since the Unix epoch. It may jump, so use it for
+   * timestamps and never for deadlines.
+   */
   wallMs(): number;
 }
 
-/** A clock that wakes, too. */
+/** A clock that also provides timers. */
 export interface Time extends Clock {
-  /** Runs after the inputs that are there already. */
+  /** Runs the callback after pending I/O has been processed, like `setImmediate`. */
   defer(run: () => void): void;
-  /** Once. A process with nothing else to do ends without it. */
+  /** Runs the callback once after `ms`. The timer does not keep the process alive. */
   after(ms: number, run: () => void): Cancel;
-  /** Again and again. The process stays alive for it until it is cancelled. */
+  /** Runs the callback every `ms`. The timer keeps the process alive until it is cancelled. */
   every(ms: number, run: () => void): Cancel;
 }
 
 export type Cancel = () => void;
 
 export interface Random {
-  /** Uniform in [0, bound), an integer; bound ≥ 1. */
+  /** Returns a uniformly distributed integer in [0, bound). `bound` must be at least 1. */
   below(bound: number): number;
 }
 
-/** What a warning or an error is about, by a name that stays, and whatever else there is to say. */
+/** Structured fields of a warning or error: a stable event name, plus any other details. */
 export interface Noted {
   readonly event: LogEvent;
   readonly [field: string]: unknown;
@@ -40,31 +44,32 @@ export interface Logger {
   error(fields: Noted, message: string): void;
 }
 
-/** An open file. Offsets are in bytes. Reads past the end are short. */
+/** An open file. Offsets are in bytes, and a read past the end returns fewer bytes. */
 export interface DiskFile {
   /**
-   * Data and size durable when it resolves, and a truncation before it. A rejection is final: the file must not be trusted
-   * again.
+   * Writes durably: when it resolves, the data, the file size and any earlier truncation are
+   * synced. After a rejection, the file must not be trusted again.
    */
   write(offset: number, parts: readonly Uint8Array[]): Promise<void>;
   read(offset: number, length: number): Promise<Uint8Array>;
   size(): Promise<number>;
-  /** Only to cut a torn tail at recovery. */
+  /** Truncates the file. Used only to remove a torn write during recovery. */
   truncate(length: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** One member's directory. Names are plain file names, no separators. */
+/** One member's data directory. Names are plain file names without path separators. */
 export interface Disk {
   open(name: string, mode: 'create' | 'existing'): Promise<DiskFile>;
   list(): Promise<string[]>;
   exists(name: string): Promise<boolean>;
-  /** Durable only after `syncDirectory`. */
+  /** Renames a file. The change is durable only after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
   syncDirectory(): Promise<void>;
 }
 
+/** The stable names of all warning and error log events, with their descriptions. */
 export const LOG_EVENTS = {
   'access.denied': 'Somebody lacks a grant, and was refused.',
   'access.issuer_keys_failed':

@@ -1,25 +1,32 @@
 /**
- * How many calls there were, how many failed, and how long they took: told apart in steps of a fourth of an octave, from 0.1 ms
- * to a minute, as callers, members and metrics do alike. Any two can be added without loss. Pure. Invariant: count,
- * failures and the longest are exact, and a quantile is in the step where it truly is.
+ * Mergeable latency histogram with call and failure counts, shared by callers, members and metrics.
+ * Its logarithmic buckets ("steps") are a quarter octave wide and range from 0.1 ms to one minute.
+ * Merging is lossless. Invariant: the count, failures and maximum are exact, and a quantile is
+ * accurate to within one step.
  */
 
 const STEPS_AN_OCTAVE = 4;
 const FIRST_MS = 0.1;
-/** Of calls that took longer than a minute. */
+/** The overflow step, for calls that took longer than a minute. */
 export const LAST_STEP = 78;
 
-/** From 0.4 ms to 26 s: each costs a series for each service. */
+/**
+ * The steps exported as Prometheus buckets, from 0.4 ms to 26 s. They are coarse because each adds
+ * one series per service.
+ */
 const BUCKET_STEPS = Array.from({ length: 17 }, (_, i) => STEPS_AN_OCTAVE * (i + 2));
 
-/** As it goes over the wire, and as a member keeps it. */
+/** The plain-data form of a latency histogram, as sent over the wire and stored by members. */
 export interface CallTimesRow {
   readonly failures: number;
   /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
   readonly clientErrors: number;
   readonly sumUs: number;
   readonly maxUs: number;
-  /** Pairs: a step, and how many calls are in it. Steps rise, and those without calls are left out. */
+  /**
+   * Sparse histogram as a flat list of (step, count) pairs, in ascending step order. Empty steps
+   * are omitted.
+   */
   readonly steps: readonly number[];
 }
 
@@ -37,10 +44,10 @@ export class CallTimes {
   clientErrors = 0;
   sumUs = 0;
   maxUs = 0;
-  /** As in a row: a handful. */
+  /** Flat (step, count) pairs, as in `CallTimesRow`. There are usually only a few. */
   #steps: number[] = [];
 
-  /** What somebody measured and is no duration counts as 0. */
+  /** Records one call. An invalid duration (negative, NaN or too large) counts as 0. */
   add(ms: number, hasFailed: boolean, isClientError = false): void {
     const us = ms > 0 && ms < Number.MAX_SAFE_INTEGER / 1_000 ? Math.round(ms * 1_000) : 0;
     this.count++;
@@ -81,7 +88,7 @@ export class CallTimes {
     this.#steps = [];
   }
 
-  /** As Prometheus has them, an octave each: so many took so many seconds at most. */
+  /** Cumulative Prometheus buckets, one per octave, with upper bounds in seconds. */
   get buckets(): readonly { readonly le: number | '+Inf'; readonly count: number }[] {
     const bounded = BUCKET_STEPS.map((step) => {
       let count = 0;
@@ -92,7 +99,10 @@ export class CallTimes {
     return [...bounded, { le: '+Inf', count: this.count }];
   }
 
-  /** That this share of the calls took at most, in milliseconds, up to a step more; 0 without calls. */
+  /**
+   * Returns the latency at the given quantile in milliseconds, rounded up to its step's bound, or 0
+   * if there are no calls.
+   */
   quantileMs(share: number): number {
     const longestMs = this.maxUs / 1_000;
     let above = Math.ceil(share * this.count);
@@ -104,7 +114,7 @@ export class CallTimes {
     return longestMs;
   }
 
-  /** Gives the place of the step, which is behind `from`. */
+  /** Adds to a step's count and returns its position in the list. The search starts at `from`. */
   #raise(step: number, by: number, from = 0): number {
     const steps = this.#steps;
     let place = from;
@@ -115,25 +125,33 @@ export class CallTimes {
   }
 }
 
-/** The longest call of a step. */
+/** Returns the upper bound of a step in milliseconds. */
 export function boundMs(step: number): number {
   return FIRST_MS * 2 ** (step / STEPS_AN_OCTAVE);
 }
 
-/** Without the noise of the last digits, which would be part of a series' name. */
+/**
+ * Returns a step's upper bound in seconds, rounded because it becomes the `le` label of a series.
+ */
 function secondsOf(step: number): number {
   return Number((boundMs(step) / 1_000).toPrecision(6));
 }
 
-/** Of each step but the last, in microseconds. */
+/** The upper bound of every step except the overflow step, in microseconds. */
 const BOUNDS_US = Array.from({ length: LAST_STEP }, (_, step) => boundMs(step) * 1_000);
-/** By the bits of a number of microseconds: the first step that may hold it. */
+/**
+ * Lookup table from the bit length of a duration in microseconds to the first step that can contain
+ * it.
+ */
 const FIRST_STEPS = Array.from({ length: 32 }, (_, bits) => {
   const first = BOUNDS_US.findIndex((bound) => bound >= 2 ** (bits - 1));
   return first < 0 ? LAST_STEP : first;
 });
 
-/** Asked at each call: a logarithm would take longer than all else. */
+/**
+ * Returns the step for a duration. It runs on every call, so it uses table lookups instead of a
+ * logarithm.
+ */
 function stepOf(us: number): number {
   if (us > BOUNDS_US[LAST_STEP - 1]!) return LAST_STEP;
   let step = FIRST_STEPS[32 - Math.clz32(us)]!;
@@ -141,7 +159,10 @@ function stepOf(us: number): number {
   return step;
 }
 
-/** Why nobody has counted this. `callsMax`: more than one caller makes meanwhile. */
+/**
+ * Returns an error message if a reported histogram is inconsistent. `callsMax` is the most calls
+ * that one caller can plausibly report.
+ */
 export function callTimesProblem(row: CallTimesRow, callsMax: number): string | undefined {
   const { failures, clientErrors, sumUs, maxUs, steps } = row;
   if (steps.length % 2 !== 0) return 'a step without a count';

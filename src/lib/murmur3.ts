@@ -1,15 +1,19 @@
 /**
- * Hashes that place keys and instances: MurmurHash3 of the UTF-8 text, so that any language finds the same
- * place, and mixing of hashes that are there already, so that no id is hashed for a pick. Not against
- * adversaries: who chooses keys can choose their place. Pure.
+ * Hash functions for consistent hashing of keys and instances. Text is hashed with MurmurHash3 over
+ * its UTF-8 bytes, so that implementations in any language compute the same position. Existing
+ * hashes are combined with `mix`, so that a pick does not have to hash instance ids again. Not
+ * cryptographic: an attacker who chooses the keys can choose their positions. Pure.
  */
 
-/** Longer texts are encoded into an array of their own. */
+/**
+ * Size of the reusable UTF-8 encoding buffer. Longer strings are encoded into a newly allocated
+ * array.
+ */
 const SCRATCH_BYTES = 1024;
 const scratch = new Uint8Array(SCRATCH_BYTES);
 const encoder = new TextEncoder();
 
-/** MurmurHash3_x86_32, unsigned. */
+/** Returns the MurmurHash3_x86_32 hash of the UTF-8 text as an unsigned integer. */
 export function hash32(text: string, seed = 0): number {
   if (text.length * 3 > SCRATCH_BYTES) {
     const bytes = encoder.encode(text);
@@ -18,12 +22,18 @@ export function hash32(text: string, seed = 0): number {
   return hashBytes(scratch, encodeInto(text), seed);
 }
 
-/** Of two hashes another, unsigned; each bit of either moves every bit of it. */
+/**
+ * Combines two hashes into one unsigned hash. Every bit of either input affects every bit of the
+ * result.
+ */
 export function mix(a: number, b: number): number {
   return finish(finish(a) + b) >>> 0;
 }
 
-/** ASCII by hand: the encoder's call costs more than that. */
+/**
+ * Encodes the text as UTF-8 into the scratch buffer and returns the byte count. ASCII is copied in
+ * a loop, which is faster than calling `TextEncoder`.
+ */
 function encodeInto(text: string): number {
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
@@ -52,7 +62,7 @@ function scramble(block: number): number {
   return Math.imul((mixed << 15) | (mixed >>> 17), 0x1b873593);
 }
 
-/** Murmur's finalizer: a bijection. */
+/** The MurmurHash3 finalizer (fmix32). It is a bijection on 32-bit integers. */
 function finish(hash: number): number {
   let mixed = hash ^ (hash >>> 16);
   mixed = Math.imul(mixed, 0x85ebca6b);

@@ -1,8 +1,14 @@
-/** So many at once, and in the long run one every so often. Pure. */
+/**
+ * Rate limiter (GCRA). Allows a burst of `burst` calls, then one call per `intervalMs`. The caller
+ * passes the time in.
+ */
 export class Ration {
   readonly #everyMs: number;
   readonly #atOnce: number;
-  /** When everything that was taken would have been due, one after the other. */
+  /**
+   * The theoretical arrival time of GCRA: when the last allowed call would have been due if all
+   * calls had been evenly spaced.
+   */
   #dueMs = Number.NEGATIVE_INFINITY;
 
   constructor(everyMs: number, atOnce: number) {

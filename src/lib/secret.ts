@@ -1,4 +1,7 @@
-/** What must not be seen: a token, a key, a password. Printed in whatever way, it is `•••`; only `reveal` gives it. */
+/**
+ * Redacting wrapper for tokens, keys and passwords. A secret prints as `•••` however it is logged
+ * or serialized; only `reveal` returns its value.
+ */
 
 const SHOWN = '•••';
 
@@ -9,7 +12,10 @@ export class Secret<Value = string> {
     this.#value = value;
   }
 
-  /** For whom it is meant. Never into a message, a log or an error. */
+  /**
+   * Returns the secret value for its intended recipient. Never put the result into a message, a log
+   * or an error.
+   */
   reveal(): Value {
     return this.#value;
   }
@@ -22,7 +28,7 @@ export class Secret<Value = string> {
     return SHOWN;
   }
 
-  /** What `console.log` and errors show. */
+  /** Redacts the value in the output of `console.log` and in printed errors. */
   [Symbol.for('nodejs.util.inspect.custom')](): string {
     return SHOWN;
   }

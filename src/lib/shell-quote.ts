@@ -1,6 +1,6 @@
-/** Commands that people paste into a shell. */
+/** Shell quoting for suggested commands that users paste into a shell. */
 
-/** As a shell needs it: names may hold anything. */
+/** Quotes an argument for a POSIX shell if necessary. Names may contain any character. */
 export function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

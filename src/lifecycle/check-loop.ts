@@ -1,26 +1,26 @@
 /**
- * Asks whether a server is well, again and again, one question at a time. One that is not answered in time is given up,
- * since its answer may never come, and the next one begins. Keeps no process from its end.
+ * Runs a server's health check in a loop, one check at a time. A check that times out is abandoned,
+ * because it may never complete, and the next one starts. The loop never keeps the process alive.
  */
 
 import type { Time } from '../lib/environment.js';
 import { pause } from '../lib/time/timeout.js';
 
-/** That of the machine, whatever a test puts in its place later. */
+/** The real `setImmediate`, captured before a test can install fake timers. */
 const { setImmediate } = globalThis;
 
 export interface Questions<Answer> {
-  /** `signal` aborts when nobody waits for the answer any longer. */
+  /** Runs one check. `signal` aborts when the check times out or the loop stops. */
   readonly ask: (signal: AbortSignal) => Promise<Answer>;
   readonly timeoutMs: number;
-  /** Hears each answer, and says after how many milliseconds to ask again. */
+  /** Receives each result and returns the delay before the next check, in milliseconds. */
   readonly hear: (
     answer: PromiseSettledResult<Answer>,
     isLate: boolean,
   ) => number | Promise<number>;
 }
 
-/** Resolves when `over` aborts. */
+/** Runs the check loop. Resolves when `stopSignal` aborts. */
 export async function keepAsking<Answer>(
   { ask, timeoutMs, hear }: Questions<Answer>,
   over: AbortSignal,
@@ -30,11 +30,13 @@ export async function keepAsking<Answer>(
     const { signal } = limit;
     const late = new Error(`the check took longer than ${timeoutMs} ms`);
     const giveUp = (): void => limit.abort(late);
-    // Timers ring before sockets are read: where this process stood still, the answer may lie there.
+    // Node.js runs timers before it reads sockets. After a pause of this process, the response may
+    // already be buffered, so defer the timeout.
     const timer = setTimeout(() => setImmediate(giveUp), timeoutMs).unref();
     const end = (): void => limit.abort();
     over.addEventListener('abort', end, { once: true });
-    // Listens first: what is answered to being given up is no answer.
+    // Subscribe to the abort first, so that whatever the check returns in reaction to being aborted
+    // does not count as its result.
     const [answer] = await Promise.allSettled([Promise.race([givenUp(signal), ask(signal)])]);
     clearTimeout(timer);
     over.removeEventListener('abort', end);
@@ -50,7 +52,7 @@ function givenUp(signal: AbortSignal): Promise<never> {
   });
 }
 
-/** Nobody waits for the next question. */
+/** Timers that do not keep the process alive while waiting for the next check. */
 const idle: Pick<Time, 'every'> = {
   every: (ms, ask) => {
     const timer = setTimeout(ask, ms).unref();

@@ -1,46 +1,64 @@
 /**
- * The end of one server, whoever asks for it: its author, a framework, another handler of signals, or we. Its callers
- * hear first, and it lets them in until they have. Then it stops listening, and leaves the roll with its last
- * connection, or soon after whatever is still open. Happens once.
+ * Graceful shutdown of an application server, whether it is triggered by the application, a
+ * framework, another signal handler or Rollcall. Callers are notified first, and the server keeps
+ * accepting requests until they have been. It then stops listening, and deregisters when its last
+ * connection closes or shortly afterwards. Runs only once.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { systemTime } from '../lib/time/system-clock.js';
 import { startTimer, within } from '../lib/time/timeout.js';
 
-/** Who has sent callers to the server. */
+/** A registration that routes callers to the server and takes part in its shutdown. */
 export interface Leaver {
-  /** Resolves when callers have heard that it ends, or cannot hear: in bounded time. */
+  /**
+   * Announces that the server is draining. Resolves, in bounded time, when callers have been
+   * notified or cannot be.
+   */
   tell(): Promise<void>;
-  /** From now on nobody is sent there. */
+  /** Deregisters the instance, so that no more callers are routed to it. */
   remove(): Promise<void>;
-  /** A connection without a request for so long may be closed: its caller has heard. */
+  /**
+   * A connection that has been idle for this long may be closed, because its caller has seen the
+   * drain notice.
+   */
   readonly quietMs: number;
 }
 
-/** How a server of some kind ends. */
+/** Drains and closes one kind of server. */
 export interface Exit {
-  /** Its answers say that it ends; everybody is still served. */
+  /**
+   * Starts draining: responses signal that the connection will close, but all requests are still
+   * served.
+   */
   begin(): void;
-  /** Lets nobody in any more; resolves when the last connection has ended, or `cut` was called. */
+  /**
+   * Stops accepting connections. Resolves when the last connection has closed or `forceClose` was
+   * called.
+   */
   finish(quietMs: number): Promise<void>;
-  /** Ends what is still open. */
+  /** Destroys the connections that are still open. */
   cut(): void;
-  /** The server goes on without it. */
+  /** Removes the drainer's hooks and leaves the server running. */
   detach(): void;
 }
 
 export interface ExitTerms {
-  /** To be called when somebody else closes the server; what he called is held until `finish`. */
+  /** Call this when other code closes the server. That close call is deferred until `finish`. */
   readonly closed: () => void;
-  /** Somebody else needs its port: calls `finish` now, whoever has not heard. */
+  /**
+   * Call this when another server needs the port. It triggers `finish` immediately, even if callers
+   * have not been notified.
+   */
   readonly wanted: () => void;
-  /** Resolves when the server is off the roll. */
+  /** Resolves when the server has been deregistered. */
   readonly left: Promise<void>;
 }
 
-/** A server that listens no more stays on the roll no longer than this. */
+/** Maximum time that a server stays registered after it has stopped listening. */
 const STAY_MS_MAX = 1_000;
-/** Who closes a server does not wait longer for a cluster that does not answer. */
+/**
+ * Maximum time that closing a server waits for deregistration, in case the cluster is unreachable.
+ */
 const LEAVE_MS_MAX = 250;
 
 export class Ending {
@@ -64,7 +82,7 @@ export class Ending {
     return this.#ended !== undefined;
   }
 
-  /** Until the answer is called. */
+  /** Adds a participant. Returns a function that removes it. */
   add(leaver: Leaver): () => void {
     this.#leavers.add(leaver);
     return () => {
@@ -73,7 +91,10 @@ export class Ending {
     };
   }
 
-  /** What is still open so long after it has stopped listening is cut. Resolves when all is over. */
+  /**
+   * Shuts the server down and resolves when that is complete. Connections still open `deadlineMs`
+   * after it stopped listening are destroyed.
+   */
   async end(deadlineMs: number): Promise<void> {
     const ended = this.#begin();
     await this.#stopped.promise;
@@ -118,8 +139,9 @@ function promise() {
 const LISTENS = 'tracing:net.server.listen:asyncStart';
 
 /**
- * Tells of another server of this process that is to listen at a port, just before it tries, until the answer is called. What
- * `wanted` frees at once is free for the other.
+ * Calls `listener` just before another server in this process tries to listen on `port`. If the
+ * listener frees the port synchronously, that server can bind it. Returns a function that
+ * unsubscribes.
  */
 export function onWanted(port: number, wanted: () => void): () => void {
   const heard = (message: unknown): void => {
@@ -130,7 +152,10 @@ export function onWanted(port: number, wanted: () => void): () => void {
   return () => void unsubscribe(LISTENS, heard);
 }
 
-/** Calls that end a server, held until its callers have heard that it ends. Whoever made them waits for the whole of it. */
+/**
+ * Defers calls that close a server until its callers have been notified. Their callbacks run only
+ * after the whole shutdown.
+ */
 
 export class HeldCalls {
   readonly #target: object;
@@ -138,13 +163,19 @@ export class HeldCalls {
   #undo: (() => void)[] = [];
   #calls: (() => void)[] = [];
 
-  /** `left`: resolves when the server is off the roll; no callback is called before. */
+  /**
+   * `deregistered` resolves when the server has been deregistered. No callback of a deferred call
+   * runs before that.
+   */
   constructor(target: object, left: Promise<void>) {
     this.#target = target;
     this.#left = left;
   }
 
-  /** `isMeant`: whether a call of `name` ends the server; it is told of each that does, once that is held. */
+  /**
+   * Intercepts the method `name`. Calls for which `shouldDefer` returns true are queued, and
+   * `onDeferred` is called after each.
+   */
   hold(
     name: string,
     called: () => void = () => undefined,
@@ -160,7 +191,7 @@ export class HeldCalls {
     this.#undo.push(undo);
   }
 
-  /** Does what was called, in its order. False: nothing was. */
+  /** Runs the deferred calls in order. Returns false if there were none. */
   release(): boolean {
     this.detach();
     const calls = this.#calls;
@@ -169,7 +200,7 @@ export class HeldCalls {
     return calls.length > 0;
   }
 
-  /** Holds nothing any more. */
+  /** Stops intercepting calls. */
   detach(): void {
     for (const undo of this.#undo.splice(0)) undo();
   }
@@ -182,14 +213,17 @@ export class HeldCalls {
   }
 }
 
-/** Stands in front of one method of an object that is not ours, for a while. Others may do the same before and after us. */
+/**
+ * A method of a third-party object that is temporarily monkey-patched. Other code may patch it too,
+ * before or after us.
+ */
 
 type Method = (...given: unknown[]) => unknown;
 
-/** `go` does what the method does. */
+/** Replacement for an intercepted method. `callOriginal` invokes the original method. */
 type Instead = (go: Method, given: unknown[]) => unknown;
 
-/** Until the answer is called; from then on the object is as it was. */
+/** Monkey-patches a method of `target`. Returns a function that restores the original behavior. */
 export function intercept(target: object, name: string, instead: Instead): () => void {
   const own = Object.getOwnPropertyDescriptor(target, name);
   const original = Reflect.get(target, name) as Method;
@@ -202,7 +236,7 @@ export function intercept(target: object, name: string, instead: Instead): () =>
   Object.defineProperty(target, name, { ...property, enumerable: own?.enumerable === true });
   return () => {
     isOver = true;
-    // Somebody stands in front of ours by now, and goes through it.
+    // Another patch now wraps ours, so leave ours in place as a pass-through.
     if (Reflect.get(target, name) !== method) return;
     if (own === undefined) Reflect.deleteProperty(target, name);
     else Object.defineProperty(target, name, own);

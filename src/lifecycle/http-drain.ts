@@ -1,32 +1,35 @@
 /**
- * Lets an `http(s).Server` finish without losing a request. Once draining, a response says that its
- * connection ends with it; a connection without a request is closed only after it was quiet for so long
- * that its caller has heard; one with a request keeps until it is answered or somebody cuts it.
+ * Connection draining for an `http(s).Server`, without losing requests. While draining, responses
+ * carry "Connection: close". An idle connection is closed only after its caller has had time to see
+ * the drain notice. A busy connection stays open until its response is sent or it is force-closed.
  */
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { intercept } from './graceful-shutdown.js';
 
-/** Those of the machine, whatever a test puts in their place later. */
+/** Capture the real timers, in case a test installs fake ones later. */
 const { setInterval, clearInterval, setImmediate } = globalThis;
 const now = performance.now.bind(performance);
 
-/** How often a server that finishes looks for connections that have become quiet. */
+/** Interval at which a closing server checks for idle connections. */
 const LOOK_MS = 20;
 
 interface Line {
   requests: number;
-  /** Of the request that came last. */
+  /** The response to the most recent request. */
   latest: ServerResponse | undefined;
-  /** Ours was the word that its connection ends with it. */
+  /** The response on which we set "Connection: close". */
   last: ServerResponse | undefined;
-  /** Read when it became idle: more than these is a request that has begun. */
+  /**
+   * Bytes read when the connection became idle. A higher count means that a new request has
+   * started.
+   */
   bytes: number;
   quietSinceMs: number;
 }
 
-/** HTTP/1.1: of HTTP/2 each connection knows by itself how to end. */
+/** Returns whether this is an HTTP/1.1 server. HTTP/2 servers drain through GOAWAY instead. */
 export function isHttpServer(server: unknown): server is Server | SecureServer {
   return server instanceof Server || server instanceof SecureServer;
 }
@@ -35,7 +38,7 @@ export class HttpDrain {
   readonly #server: Server | SecureServer;
   readonly #opens: 'connection' | 'secureConnection';
   readonly #lines = new Map<Socket, Line>();
-  /** What the operating system has connected, handshakes included. */
+  /** All accepted TCP sockets, including those still in the TLS handshake. */
   readonly #sockets = new Set<Socket>();
   readonly #shields: (() => void)[] = [];
   #isDraining = false;
@@ -46,13 +49,15 @@ export class HttpDrain {
     this.#server = server;
     this.#opens = server instanceof SecureServer ? 'secureConnection' : 'connection';
     server.on('connection', this.#onSocket);
-    // Before those of others, who may end it at once.
+    // Run before other listeners, which may close the connection immediately.
     server.prependListener(this.#opens, this.#onOpen);
-    // Before the application's own, which may write its head at once.
+    // Run before the application's handler, which may send the response headers immediately.
     server.prependListener('request', this.#onRequest);
   }
 
-  /** From now on responses end their connections; everybody is still served. */
+  /**
+   * Starts draining: each response now closes its connection, but all requests are still served.
+   */
   begin(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
@@ -63,8 +68,9 @@ export class HttpDrain {
   }
 
   /**
-   * `close` closes the server. An idle connection is closed once nothing came on it for `quietMs`. Resolves when the last
-   * one has ended or was cut, or when the server listens again.
+   * Closes the server by calling `close`, then closes each connection after it has been idle for
+   * `quietMs`. Resolves when the last connection is closed or destroyed, or when the server listens
+   * again.
    */
   async finish(quietMs: number, close: () => void = () => this.#server.close()): Promise<void> {
     this.begin();
@@ -77,8 +83,8 @@ export class HttpDrain {
   }
 
   /**
-   * Who else is told to end the server may end quiet connections at once, and with them requests that are on their way. That
-   * is put off: `finish` ends them when their callers have heard.
+   * Ignores attempts by other shutdown code to close an idle connection, which would lose requests
+   * that are in transit. `finish` closes it once its caller has been notified.
    */
   #shield(socket: Socket, line: Line): void {
     const mayEnd = (): boolean => line.requests > 0 || socket.writableEnded || socket.readableEnded;
@@ -97,11 +103,12 @@ export class HttpDrain {
   cut(): void {
     for (const socket of [...this.#lines.keys(), ...this.#sockets]) socket.destroy();
     this.#server.closeAllConnections();
-    // What is cut is closed a turn later; what was upgraded before we came never is.
+    // Destroyed sockets close in the next event-loop iteration. Connections upgraded before we
+    // attached never close, so do not wait for them.
     setImmediate(this.#over);
   }
 
-  /** The server goes on without it. */
+  /** Removes all listeners and patches, and leaves the server running. */
   detach(): void {
     this.#unshield();
     this.#server.off('connection', this.#onSocket);
@@ -130,7 +137,7 @@ export class HttpDrain {
       line.requests--;
       rest();
     });
-    // What is left of a body that nobody waited for is no new request.
+    // The remainder of an unread request body must not count as a new request.
     request.once('close', rest);
   };
 
@@ -150,7 +157,10 @@ export class HttpDrain {
     return line;
   }
 
-  /** Closing closes idle connections at once, and with them requests that are on their way. */
+  /**
+   * Closes the server with `closeIdleConnections` disabled, because closing idle connections
+   * immediately would lose requests in transit.
+   */
   async #closed(close: () => void): Promise<void> {
     const server = this.#server;
     const over = new Promise<void>((resolve) => {
@@ -165,14 +175,15 @@ export class HttpDrain {
   }
 
   #closeQuiet(quietMs: number): void {
-    // Those that were open before we came and have not asked since.
+    // Close the idle connections that were opened before we attached and have sent no request
+    // since.
     if (this.#lines.size === 0) this.#server.closeIdleConnections();
     const nowMs = now();
     const quiet = [...this.#lines].filter(
       ([socket, line]) => isIdle(socket, line) && nowMs - line.quietSinceMs >= quietMs,
     );
     if (quiet.length === 0) return;
-    // After what has arrived meanwhile was read: we may have been held up for longer than they were.
+    // Let pending data be read first: this process may have been paused while a request arrived.
     setImmediate(() => {
       for (const [socket, line] of quiet) if (isIdle(socket, line)) socket.destroy();
     });
@@ -183,7 +194,10 @@ function isIdle(socket: Socket, line: Line): boolean {
   return line.requests === 0 && socket.bytesRead === line.bytes;
 }
 
-/** Of requests sent one after another without waiting, the last one's response ends the connection. */
+/**
+ * Sets "Connection: close" on the latest response only, so that earlier pipelined requests are
+ * still served.
+ */
 function markLast(line: Line): void {
   const { last, latest } = line;
   if (last !== undefined && last !== latest && !last.headersSent) last.shouldKeepAlive = true;

@@ -1,6 +1,7 @@
 /**
- * How servers of Node end: HTTP without losing a request, HTTP/2 by telling its sessions, others by waiting. Closed by its
- * author, such a server looks closed at once, and listens on until its callers have heard.
+ * Drains Node.js servers: HTTP/1.1 without losing requests, HTTP/2 by closing sessions gracefully,
+ * and others by waiting. When the application closes such a server, it appears closed immediately
+ * but keeps listening until its callers have been notified.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import type { Http2Server, ServerHttp2Session } from 'node:http2';
@@ -14,7 +15,7 @@ import {
 } from './graceful-shutdown.js';
 import { HttpDrain, isHttpServer } from './http-drain.js';
 
-/** One for each server, however many names it is registered by. */
+/** One shutdown per server, however many service names it is registered under. */
 const endings = new WeakMap<Closable, Ending>();
 
 export function endingOf(server: Closable): Ending {
@@ -53,7 +54,8 @@ class ServerExit implements Exit {
 
   begin(): void {
     this.#rest.begin();
-    // What these would cut off has not heard yet.
+    // Defer these methods too, because they would disconnect callers that have not been notified
+    // yet.
     this.#calls.hold('closeIdleConnections');
     this.#calls.hold('closeAllConnections');
     const place = this.#server.address() as { readonly port?: number } | null;
@@ -70,7 +72,10 @@ class ServerExit implements Exit {
     });
   }
 
-  /** He has not closed it yet: for him it is the first time, and no error. */
+  /**
+   * The application has not closed the server yet, so its first `close` call must not report an
+   * error.
+   */
   #expectAuthor(): void {
     const undo = intercept(this.#server, 'close', (go, [done]) => {
       undo();
@@ -92,7 +97,10 @@ class ServerExit implements Exit {
     for (const undo of this.#undo.splice(0)) undo();
   }
 
-  /** To its author, who may look, or let it listen again at once. */
+  /**
+   * Makes the server appear closed to the application, which may check `listening` or call `listen`
+   * again immediately.
+   */
   #seemClosed(): void {
     const server = this.#server;
     Object.defineProperty(server, 'listening', { value: false, configurable: true });
@@ -106,15 +114,16 @@ class ServerExit implements Exit {
   }
 }
 
-/** As far as ending it goes. */
+/** The part of a Fastify instance that is needed for shutdown. */
 interface FastifyClose {
   readonly server: object;
   close(): PromiseLike<unknown>;
 }
 
 /**
- * The Fastify instance behind a server. Once its `close()` has begun, Fastify answers 503 to callers who have not heard
- * yet, so it is that call which is to wait, and not the server's. Fastify tells of each instance that it makes.
+ * The Fastify instance of each server, learned from Fastify's diagnostics channel. Once its
+ * `close()` starts, Fastify responds with 503 to callers that have not been notified yet, so that
+ * call must be deferred rather than the server's.
  */
 const instances = new WeakMap<object, FastifyClose>();
 
@@ -122,19 +131,24 @@ subscribe('fastify.initialization', (message) => {
   noteFastify((message as { readonly fastify: FastifyClose }).fastify);
 });
 
-/** Made before this module was loaded. */
+/**
+ * Records a Fastify instance. Call it directly for instances created before this module was loaded.
+ */
 export function noteFastify(app: FastifyClose): void {
   instances.set(app.server, app);
 }
 
-/** Anything that listens. */
+/** Any server that listens and can be closed. */
 interface Closable {
   once(event: string, listener: () => void): unknown;
   close(): unknown;
   address(): unknown;
 }
 
-/** Lets a server finish of whose connections nothing is known; those of HTTP/2 are told that they end with what is under way. */
+/**
+ * Drains a server whose connections are not tracked. HTTP/2 sessions are closed gracefully after
+ * their current streams.
+ */
 class PlainDrain {
   readonly #server: Closable;
   readonly #sessions = new Set<ServerHttp2Session>();
@@ -145,10 +159,10 @@ class PlainDrain {
     if (isHttp2(server)) server.on('session', this.#onSession);
   }
 
-  /** There is nothing to say it with. */
+  /** Does nothing, because there is no way to signal draining to these clients. */
   begin(): void {}
 
-  /** Resolves when the last connection has ended, or `cut` was called. */
+  /** Resolves when the last connection has closed or `forceClose` was called. */
   finish(_quietMs: number, close: () => void): Promise<void> {
     return new Promise((resolve) => {
       this.#over = resolve;
@@ -173,7 +187,7 @@ class PlainDrain {
   };
 }
 
-/** Node does not export the classes of its HTTP/2 servers. */
+/** Detects an HTTP/2 server by duck typing, because Node.js does not export those classes. */
 export function isHttp2(server: object): server is Http2Server {
   return 'updateSettings' in server;
 }

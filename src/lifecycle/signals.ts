@@ -1,27 +1,37 @@
 /**
- * A signal as a request to leave in order: every server of this process is told, and once all have left, what they
- * used is let go. One listener a signal, there only while someone is to be told or leaves. Without it the signal would
- * have ended the process; so, unless the application handles it too, that still happens when all have left and something
- * keeps the process, or when Ctrl-C is pressed again.
+ * Turns signals into a graceful shutdown: every server in this process is notified, and their
+ * resources are released once all have shut down. There is one listener per signal, installed only
+ * while it is needed. Because a listener disables the default exit, the process is still terminated
+ * if it lingers afterwards or Ctrl-C is pressed again, unless the application handles the signal
+ * too.
  */
 import { constants } from 'node:os';
 
-/** Who is told of a signal. */
+/** A component that shuts down on a signal. */
 export interface Leaver {
   leave(): Promise<void>;
-  /** All have left, and nobody else handles the signal: what is open is nobody else's to close. */
+  /**
+   * Releases shared resources. Called after all subscribers have shut down, and only if no other
+   * handler could close them.
+   */
   letGo(): Promise<void>;
 }
 
-/** What asks a server to end: supervisors say SIGTERM, terminals and PM2 SIGINT. */
+/** The signals that request a shutdown: supervisors send SIGTERM; terminals and PM2 send SIGINT. */
 export const ASKS_TO_END: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'];
 
-/** A process in which nothing is open ends by itself within this time. */
+/** Time allowed for the process to exit by itself after shutdown, before it is terminated. */
 const LINGER_MS_MAX = 2_000;
-/** One press of Ctrl-C may arrive twice: from the terminal, and from npm, which passes on what it got from there. */
+/**
+ * One Ctrl-C may arrive twice: from the terminal, and from npm, which forwards it. Signals within
+ * this window count as one.
+ */
 const SAME_PRESS_MS = 500;
 
-/** Answers, for each signal that arrives, whether somebody asks again or the first request has arrived once more. */
+/**
+ * Returns a function to call on each signal. It returns true for a repeated request, and false for
+ * the first signal and its duplicates.
+ */
 export function requests(): () => boolean {
   let firstAtMs: number | undefined;
   return () => {
@@ -42,7 +52,7 @@ class Crier {
   }
 
   add(leaver: Leaver): void {
-    // First of all: a handler that runs once is no longer there when it has run.
+    // Prepend the listener, so that it still sees `once` handlers before they remove themselves.
     if (!this.#isNeeded) process.prependListener(this.#signal, this.#onSignal);
     this.#leavers.add(leaver);
   }
@@ -55,7 +65,10 @@ class Crier {
     return this.#leavers.size > 0 || this.#underWay > 0;
   }
 
-  /** Whoever handles the signal, too, has clients of its own to close, and decides when the process ends. */
+  /**
+   * True if no other code handles the signal. Another handler closes its own clients and decides
+   * when the process exits.
+   */
   get #isAlone(): boolean {
     return process.listeners(this.#signal).every((each) => each === this.#onSignal);
   }
@@ -64,7 +77,10 @@ class Crier {
     if (!this.#isNeeded) process.off(this.#signal, this.#onSignal);
   }
 
-  /** The number is there when the system sent it, not when the application emits the event. */
+  /**
+   * `signalNumber` is set if the operating system sent the signal, and not if the application
+   * emitted the event.
+   */
   readonly #onSignal = (_: NodeJS.Signals, number?: number): void => {
     const isReal = number !== undefined;
     if (this.#underWay === 0) this.#isAgain = requests();
@@ -83,12 +99,15 @@ class Crier {
     if (isReal && isAlone) setTimeout(() => this.#endIfLeft(), LINGER_MS_MAX).unref();
   }
 
-  /** Unless somebody has begun to serve, or to handle the signal, meanwhile. */
+  /** Terminates the process, unless a new server or signal handler has appeared in the meantime. */
   #endIfLeft(): void {
     if (!this.#isNeeded && this.#isAlone) this.#end();
   }
 
-  /** As it would have without us. The first process of a container is not ended by a signal of its own. */
+  /**
+   * Re-raises the signal to get its default behavior. Exits explicitly as a fallback, because PID 1
+   * in a container ignores its own signals.
+   */
   #end(): void {
     process.off(this.#signal, this.#onSignal);
     process.kill(process.pid, this.#signal);
@@ -96,13 +115,16 @@ class Crier {
   }
 }
 
-/** Of the whole process: each copy of this module would take the others' listeners for handlers of the application. */
+/**
+ * The dispatchers are process-global; otherwise each copy of this module would mistake the others'
+ * listeners for application handlers.
+ */
 const CRIERS = Symbol.for('rollcall.signals');
 const shared = globalThis as { [CRIERS]?: Map<NodeJS.Signals, Pick<Crier, 'add' | 'delete'>> };
 shared[CRIERS] ??= new Map();
 const criers = shared[CRIERS];
 
-/** Tells until the answer is called. */
+/** Subscribes to the signals. Returns a function that unsubscribes. */
 export function onSignals(signals: readonly NodeJS.Signals[], leaver: Leaver): () => void {
   for (const signal of signals) crierOf(signal).add(leaver);
   return () => {

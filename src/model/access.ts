@@ -1,29 +1,41 @@
 /**
- * Who may do what. Operators write *rules*: roles and what they grant, who has which roles, tokens, and how strictly all
- * this is held to. Rules are replicated, so that every member decides the same.
+ * Role-based access control (RBAC) types. Operators write *rules*: roles and their grants, role
+ * bindings, tokens, JWT issuers and the enforcement mode. Rules are replicated, so every member
+ * makes the same authorization decision.
  */
 
-/** `report`: nobody is refused for want of a role, but it is said who would be. */
+/**
+ * The RBAC enforcement modes. In `report` mode (a dry run), requests that lack a role are allowed
+ * but reported.
+ */
 export const ACCESS_MODES = ['open', 'report', 'enforce'] as const;
-/** How strictly rules of access are held to. */
+/** How strictly access rules are enforced: `open` (not at all), `report` (dry run) or `enforce`. */
 export type AccessMode = (typeof ACCESS_MODES)[number];
 
 /**
- * read: nodes, lists, watches, and who is registered. write: nodes. register: an instance of one's
- * own. report: the results of calls to a service, which steer its rollouts and its health. operate:
- * drain, settings, quotas, other people's sessions, members. admin: all of it, the rules, and past
- * the access lists of nodes.
+ * The permissions that a role can grant:
+ * - read: get, list and watch nodes and registered instances.
+ * - write: change nodes.
+ * - register: register the client's own instances.
+ * - report: report the results of calls to a service, which drive its rollouts and its health.
+ * - operate: drain instances, and manage settings, quotas, other clients' sessions and members.
+ * - admin: all of the above, manage access rules, and bypass node ACLs.
  */
 export const VERBS = ['read', 'write', 'register', 'report', 'operate', 'admin'] as const;
-/** What somebody may do. */
+/** A permission that a role can grant. */
 export type Verb = (typeof VERBS)[number];
 
-/** The position of a kind is its number in the log: append only. */
+/**
+ * The kinds of access rule. Append only: the index of a kind is its numeric code in the Raft log.
+ */
 export const RULE_KINDS = ['mode', 'role', 'holder', 'token', 'issuer'] as const;
-/** What a rule of access speaks of. */
+/** The kind of an access rule. A `holder` rule is a role binding. */
 export type RuleKind = (typeof RULE_KINDS)[number];
 
-/** There is one, with an empty name; while there is none, the mode is `open`. */
+/**
+ * Sets the RBAC enforcement mode. There is at most one such rule, with an empty name. Without it,
+ * the mode is `open`.
+ */
 export interface ModeRule {
   readonly kind: 'mode';
   readonly mode: AccessMode;
@@ -31,31 +43,47 @@ export interface ModeRule {
 
 export interface RoleRule {
   readonly kind: 'role';
-  /** "VERB PLACE" each (`codec/grant.ts`). */
+  /** The role's grants, each in the form "VERB RESOURCE" (see `codec/grant.ts`). */
   readonly grants: readonly string[];
 }
 
-/** The name is an identity, `anonymous` for everybody, an "ip:" range, or the beginning of identities and "*". */
+/**
+ * Binds roles to a subject. The rule's name is an identity, `anonymous` (all clients), an "ip:"
+ * range, or an identity prefix followed by "*".
+ */
 export interface HolderRule {
   readonly kind: 'holder';
   readonly roles: readonly string[];
 }
 
-/** Whoever shows it is "token:NAME". */
+/** An API token. A client that presents it is authenticated as "token:NAME". */
 export interface TokenRule {
   readonly kind: 'token';
   readonly roles: readonly string[];
-  /** SHA-256 of the secret part, 64 hex digits: what the cluster holds lets nobody in. */
+  /**
+   * SHA-256 of the token's secret, as 64 hex digits. Only the hash is stored, so the cluster state
+   * contains no usable credential.
+   */
   readonly hash: string;
-  /** Milliseconds since 1970; 0: never. Authentication compares it with the member's clock. */
+  /**
+   * Expiry time in Unix milliseconds, or 0 for never. Authentication compares it with the member's
+   * clock.
+   */
   readonly expiresAt: number;
-  /** The lifetime that it was created with. Absent if it does not expire, or if that is unknown. */
+  /**
+   * The lifetime that the token was created with. Absent if the token does not expire, or if its
+   * lifetime is unknown.
+   */
   readonly ttlMs?: number;
-  /** What its bearers showed before: good for a while beside it, so that renewing a token ends nobody's calls. */
+  /**
+   * The token's previous secret. It stays valid for an overlap period, so that rotating a token
+   * does not break running clients.
+   */
   readonly former?: FormerSecret;
   /**
-   * The revision at which its secret was last replaced without a transition period, while rules
-   * were enforced. Earlier registrations may be a thief's. Only the state machine sets it.
+   * The revision at which the token's secret was last replaced without an overlap period, while
+   * rules were enforced. Earlier registrations may have been made with a stolen secret. Only the
+   * state machine sets this field.
    */
   readonly resetRevision?: number;
 }
@@ -65,29 +93,35 @@ export const EXPIRY_WARNING_MS = 14 * 86_400_000;
 
 /** A token that expires soon, or has just expired. */
 export interface ExpiringToken {
-  /** The root of its namespace. */
+  /** The root path of the token's namespace. */
   readonly root: string;
   /** "token:NAME" or "token:NAMESPACE/NAME". */
   readonly identity: string;
-  /** Milliseconds since 1970. */
+  /** Expiry time in Unix milliseconds. */
   readonly expiresAt: number;
 }
 
 export interface FormerSecret {
-  /** Empty in a request: the state knows it. */
+  /** Hash of the previous secret. Empty in a request, because the state machine fills it in. */
   readonly hash: string;
-  /** Milliseconds since 1970. */
+  /** When the previous secret expires, in Unix milliseconds. */
   readonly expiresAt: number;
 }
 
-/** Whoever shows a JWT of it is "jwt:NAME:SUBJECT". */
+/**
+ * A trusted JWT issuer. A client that presents a JWT from this issuer is authenticated as
+ * "jwt:NAME:SUBJECT".
+ */
 export interface IssuerRule {
   readonly kind: 'issuer';
-  /** As its tokens name it (`iss`). */
+  /** The expected value of the `iss` claim. */
   readonly issuer: string;
-  /** Whom tokens must be made for (`aud`): one for another program is none for us. */
+  /** The required `aud` claim. Tokens issued for another application are rejected. */
   readonly audience: string;
-  /** Its public keys as JWKS, or the URL of that; empty: the issuer says where they are (OpenID Connect discovery). */
+  /**
+   * The issuer's public keys as a JWKS document or a JWKS URL. If empty, the keys are located
+   * through OpenID Connect discovery.
+   */
   readonly keys: string;
 }
 
@@ -98,26 +132,32 @@ export interface NamedRule {
   readonly rule: Rule;
 }
 
-/** Who somebody is by what he has shown. */
+/** The identity that a bearer token or JWT authenticates, and when that credential expires. */
 export interface Bearer {
   /** "token:NAME", "jwt:ISSUER:SUBJECT". */
   readonly identity: string;
-  /** Milliseconds since 1970; 0: never. */
+  /** Expiry time in Unix milliseconds, or 0 for never. */
   readonly expiresAt: number;
 }
 
-/** The identity that every caller has besides those that it has proven. */
+/** The identity that every client has in addition to its authenticated identities. */
 export const ANYBODY = 'anonymous';
 
-/** Of the token that lies in a member's data directory: no other may be called so. */
+/**
+ * Reserved name of the owner token, which is stored in a member's data directory. No other token
+ * may use this name.
+ */
 export const OWNER_TOKEN = 'owner';
 
 const MEMBER = 'member:';
 
-/** What a member asks of its own state. */
+/** The identity that a member uses for internal requests to its own state. */
 export const MEMBER_ITSELF = `${MEMBER}itself`;
 
-/** That member, and whoever shows the token of its data directory. */
+/**
+ * Returns the identity of the named member. A client that presents the owner token from that
+ * member's data directory gets the same identity.
+ */
 export const memberNamed = (name: string): string => `${MEMBER}${name}`;
 
 export const isMember = (identity: string): boolean => identity.startsWith(MEMBER);
@@ -125,24 +165,31 @@ export const isMember = (identity: string): boolean => identity.startsWith(MEMBE
 const AS = ' as ';
 
 /**
- * How the audit names somebody. What he calls himself is his word; behind it stands who he is by what he has shown, or else the
- * address that he comes from.
+ * Formats the actor for the audit log: the client's self-declared, unverified name, followed by its
+ * authenticated identity or, if it has none, its IP address.
  */
 export function signature(said: string, identities: readonly string[]): string {
   const shown = identities.find((identity) => !identity.startsWith('ip:')) ?? identities[0];
   if (shown === undefined) return said;
-  // What a CA or an issuer calls somebody must not read as somebody else.
+  // Escape the separator, so that a subject name issued by a CA or JWT issuer cannot impersonate
+  // another identity.
   return `${said}${AS}${shown.replaceAll(AS, '_as_')}`.trimStart();
 }
 
-/** Who it was that the audit names so: what he called himself says nothing, where anything else is known. */
+/**
+ * Extracts the authenticated identity from an audit log actor. Falls back to the self-declared name
+ * only if the actor has no identity.
+ */
 export function signerOf(name: string): string {
   const signed = ` ${name}`;
   const at = signed.lastIndexOf(AS);
   return at < 0 ? name : signed.slice(at + AS.length);
 }
 
-/** What every cluster has. A rule of the same name takes its place, but for `admin`. */
+/**
+ * The roles that exist in every cluster. A rule with the same name overrides a built-in role,
+ * except for `admin`.
+ */
 export const BUILT_IN_ROLES: Readonly<Record<string, readonly string[]>> = {
   admin: ['admin /'],
   operator: ['read /', 'write /', 'register *', 'report *', 'operate /'],
@@ -174,9 +221,9 @@ export function builtInGrants(role: string): readonly string[] | undefined {
   ];
 }
 
-/** Why somebody may do something, or what he lacks. */
+/** The result of an authorization check, with an explanation. */
 export interface Verdict {
   readonly isAllowed: boolean;
-  /** For people: the rule that allows it, or the grant that would. */
+  /** Human-readable explanation: the rule that allows the request, or the missing grant. */
   readonly reason: string;
 }

@@ -1,53 +1,68 @@
-/** What the cluster remembers for the question "why": replicated, bounded, oldest dropped first. */
+/**
+ * Audit record types: value history, instance departures and operator actions. These records are
+ * replicated and bounded; the oldest are dropped first.
+ */
 import type { MemberId, Revision, SessionId } from './ids.js';
 import type { LeaveReason } from './instance.js';
 import type { AclEntry } from './node.js';
 
-/** Who wrote a value, and his reason; both may be empty. */
+/** The actor who made a change and the reason given for it. Both may be empty. */
 export interface Author {
-  /** What he has shown, and in front of that what he calls himself: "ann as token:ops". */
+  /**
+   * The actor: the self-declared name followed by the authenticated identity, such as "ann as
+   * token:ops".
+   */
   readonly actor: string;
   readonly reason: string;
 }
 
 export const NOBODY: Author = { actor: '', reason: '' };
 
-/** A value that a node has, or had until another took its place or the node went. */
+/**
+ * One entry of a node's value history: its current value, or a value that was since overwritten or
+ * deleted.
+ */
 export interface NodeVersion extends Author {
-  /** Of the change that wrote it: names it. */
+  /** The revision that wrote this value. It identifies the history entry. */
   readonly revision: Revision;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** When the value was written, in Unix milliseconds by the leader's clock. */
   readonly time: number;
-  /** Of the node. */
+  /** The node's data version for this value. */
   readonly version: number;
   readonly data: Uint8Array;
-  /** Who may read it; of one that has ended, that of then. */
+  /**
+   * The ACL that controls who may read this value. For an old value, the ACL that was in force at
+   * the time.
+   */
   readonly acl: readonly AclEntry[];
-  /** undefined: it stands. */
+  /** The change that replaced this value, or undefined for the current value. */
   readonly end: Replacement | undefined;
 }
 
-/** How a value ended, and by whose change. */
+/** The change that overwrote or deleted a node's value, and its author. */
 export interface Replacement extends Author {
   readonly revision: Revision;
   readonly time: number;
-  /** With its node. */
+  /** True if the node was deleted, false if its value was overwritten. */
   readonly isDeleted: boolean;
 }
 
-/** `replaced`: the id stayed on the roll, another registration took it. */
+/**
+ * Why a registration ended. `replaced` means that the id stayed in the catalog but another
+ * registration took it over.
+ */
 export type DepartureReason = LeaveReason | 'replaced';
 
-/** The `actorReason` of a departure that the expiry of a token caused. It does not name the token. */
+/** The reason text of a departure caused by an expired token. It does not name the token. */
 export const TOKEN_EXPIRED = 'its token expired';
 
-/** A registration that ended. */
+/** The record of an instance registration that has ended. */
 export interface Departure {
   readonly service: string;
   readonly id: string;
-  /** Of the change that ended it. */
+  /** The revision at which the registration ended. */
   readonly revision: Revision;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** When the registration ended, in Unix milliseconds by the leader's clock. */
   readonly time: number;
   readonly reason: DepartureReason;
   readonly address: string;
@@ -55,20 +70,26 @@ export interface Departure {
   readonly sequence: number;
   readonly createRevision: Revision;
   readonly incarnation: Revision;
-  /** NO_SESSION: it was static. */
+  /** The session that owned the instance, or NO_SESSION for a static instance. */
   readonly session: SessionId;
-  /** Of that session; 0 when static. */
+  /** The timeout of the owning session, or 0 for a static instance. */
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** The member through which that session was attached; empty when static. */
+  /** The member that the owning session was attached to. Empty for a static instance. */
   readonly member: MemberId | '';
-  /** An operator's name, or the new holder's address; empty when nobody in particular. */
+  /**
+   * The actor: an operator's name, or the address of the instance that took over the id. Empty if
+   * there was no actor.
+   */
   readonly actor: string;
   /** The operator's reason, or `TOKEN_EXPIRED`. */
   readonly actorReason: string;
 }
 
-/** In the order of their numbers in a configuration: append only. */
+/**
+ * Audited membership actions. Append only: the index of an action is its numeric code in an encoded
+ * Raft configuration.
+ */
 export const MEMBERSHIP_AUDIT_ACTIONS = [
   'memberAdd',
   'memberPromote',
@@ -81,12 +102,13 @@ export const MEMBERSHIP_AUDIT_ACTIONS = [
   'upgrade',
 ] as const;
 /**
- * What happened to a member: added, let vote or not, removed, at another address; to the number of voters; to a lost
- * majority, to a cluster that was made again from a backup, or to the cluster version.
+ * An audited membership change: adding, promoting, demoting or removing a member, changing its
+ * address, changing the target voter count, recovering from quorum loss, restoring from a backup,
+ * or upgrading the cluster version.
  */
 export type MembershipAuditAction = (typeof MEMBERSHIP_AUDIT_ACTIONS)[number];
 
-/** What an operator did. */
+/** The kind of operator action in an audit log entry. */
 export type AuditAction =
   | MembershipAuditAction
   | 'drain'
@@ -100,10 +122,16 @@ export type AuditAction =
   | 'namespace'
   | 'forget';
 
-/** What the audit shows besides, for whoever asks: a value gave way to another, or went with its node. */
+/**
+ * A change to a node's value, which the audit log includes on request: the value was overwritten
+ * (`change`) or its node was deleted (`delete`).
+ */
 export type ValueAction = 'change' | 'delete';
 
-/** The position of an action is its number in the log's rows: append only. */
+/**
+ * All audited actions. Append only: the index of an action is its numeric code in stored audit
+ * rows.
+ */
 export const AUDIT_ACTIONS: readonly AuditAction[] = [
   'drain',
   'deregister',
@@ -118,22 +146,28 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
   'forget',
 ];
 
-/** Who may do what, and who decides that: no other act pushes these out of the audit. */
+/**
+ * Audited actions that change access control or cluster membership. Entries for other actions never
+ * evict these from the audit log.
+ */
 export const GRAVE_ACTIONS: ReadonlySet<AuditAction> = new Set([
   ...MEMBERSHIP_AUDIT_ACTIONS,
   'access',
   'namespace',
 ]);
 
-/** As the audit shows it. */
+/** An audit log entry as returned to clients: an operator action or a value change. */
 export type ShownAct = Omit<AuditEntry, 'action'> & { readonly action: AuditAction | ValueAction };
 
-/** An operator's act. */
+/** An audit log entry that records one operator action. */
 export interface AuditEntry extends Author {
   readonly revision: Revision;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** When the action was applied, in Unix milliseconds by the leader's clock. */
   readonly time: number;
   readonly action: AuditAction;
-  /** "service/id", a service, a path, a session's id, a member's name, a rule of access, or a namespace. */
+  /**
+   * The target of the action: "service/id", a service, a path, a session id, a member name, an
+   * access rule or a namespace.
+   */
   readonly subject: string;
 }

@@ -1,16 +1,22 @@
-/** What callers say of their calls, and what a member answers who asks for it. */
+/**
+ * Call statistics: the reports that callers send about their calls, and the aggregated results that
+ * a member returns to queries.
+ */
 import { CallTimes, type CallTimesRow } from '../lib/latency-histogram.js';
 
 export interface ServiceReport {
   readonly service: string;
   readonly instances: readonly {
-    /** Empty: several that are not told apart. */
+    /** The instance id. Empty for the aggregate of several instances. */
     readonly id: string;
     readonly times?: CallTimesRow | undefined;
-    /** It has the new version of a split service. */
+    /** True if the instance runs the new version of a traffic split. */
     readonly isNew?: boolean;
   }[];
-  /** The share under which these calls were made (`stageOf` in `catalog/split.ts`); nothing: the service was not split. */
+  /**
+   * The traffic split stage under which these calls were made (`stageOf` in `catalog/split.ts`).
+   * Absent if the service had no split.
+   */
   readonly split?: string;
 }
 
@@ -28,7 +34,9 @@ export interface Fared extends CallCounts {
   readonly times: CallTimesRow;
 }
 
-/** The sum of these histograms, with the counts that follow from it. */
+/**
+ * Merges latency histograms and derives the request, failure and client error counts from the sum.
+ */
 export function faredOf(...rows: readonly CallTimesRow[]): Fared {
   const sum = new CallTimes();
   for (const row of rows) sum.merge(row);
@@ -36,30 +44,36 @@ export function faredOf(...rows: readonly CallTimesRow[]): Fared {
   return { requests: count, failures, clientErrors, times: sum.row };
 }
 
-/** How the two versions of a split service fare, by one identity's word. */
+/** Call results for the old and new version of a traffic split, as reported by one identity. */
 export interface SideCalls {
   readonly old: Fared;
   readonly new: Fared;
 }
 
 export interface SplitReport extends SideCalls {
-  /** Says only whether two of them are the same. */
+  /**
+   * Opaque id of the reporting identity. It is only useful for telling whether two reports have the
+   * same sender.
+   */
   readonly identityHash: number;
 }
 
 export interface CallsQuestion {
-  /** Empty: all. */
+  /** The service to query. Empty selects all services. */
   readonly service: string;
-  /** The present one among them. */
+  /** Length of the query window in minutes, including the current minute. */
   readonly minutes: number;
 }
 
 export interface CallsFigures {
-  /** Of a service or an instance; empty: several instances that are not told apart, or a minute. */
+  /**
+   * The service name or instance id. Empty for an aggregate of several instances, and for a
+   * per-minute row.
+   */
   readonly name: string;
-  /** When a minute began, milliseconds since 1970; 0: it is none. */
+  /** Start of the minute in Unix milliseconds, or 0 if this is not a per-minute row. */
   readonly time: number;
-  /** That reported in the minute in which most did. */
+  /** The highest number of callers that reported in any single minute. */
   readonly callers: number;
   readonly times: CallTimesRow;
 }
@@ -67,11 +81,17 @@ export interface CallsFigures {
 export interface CallsPage {
   readonly services: readonly CallsFigures[];
   readonly instances: readonly CallsFigures[];
-  /** Oldest first. */
+  /** Per-minute statistics, oldest first. */
   readonly minutes: readonly CallsFigures[];
-  /** The present share of the service that was asked for, and what was reported under it; empty: it is not split. */
+  /**
+   * The current traffic split stage of the queried service, to which `reports` belong. Empty if the
+   * service has no split.
+   */
   readonly split: string;
   readonly reports: readonly SplitReport[];
-  /** Reports under that split that were ignored because their senders lack `report`. */
+  /**
+   * Number of reports for the current split that were ignored because their senders lack the
+   * `report` permission.
+   */
   readonly deniedReports: number;
 }

@@ -1,20 +1,28 @@
 /**
- * Options are known by name. One that is misspelt, or that belongs elsewhere, would otherwise be left out
- * without a word, and the program would go on as if it had been heeded. Pure.
+ * Validates option names. Without this check, a misspelled or misplaced option would be silently
+ * ignored, and the program would continue as if it had taken effect. Pure.
  */
 
 import { describeNear, nearNames } from '../lib/did-you-mean.js';
 import { invalid } from './errors.js';
 
-/** `true`: the value is looked at elsewhere. A table: an object whose own names are known too. */
+/**
+ * The allowed option names. `true` marks an option whose value is validated elsewhere; a nested
+ * schema lists the allowed names of a nested object.
+ */
 export interface NameTable {
   readonly [name: string]: true | NameTable;
 }
 
-/** Every option of a type, held complete by the compiler. */
+/**
+ * An option schema that must list every property of `T`. The compiler enforces that it is complete.
+ */
 export type NamesOf<T> = { readonly [K in keyof T]-?: true | NameTable };
 
-/** `call`: as the caller wrote it, as in "discover". Throws INVALID_ARGUMENT for the first unknown name. */
+/**
+ * Throws INVALID_ARGUMENT for the first option that is not in the schema. `methodName` is the
+ * public method that was called, such as "discover".
+ */
 export function checkNames(call: string, given: unknown, known: NameTable): void {
   if (given === undefined) return;
   if (typeof given !== 'object' || given === null) {
@@ -36,7 +44,8 @@ function unknownName(given: Given, known: NameTable, prefix: string): string | u
     if (value === undefined) continue;
     const entry = Object.hasOwn(known, name) ? known[name] : undefined;
     if (entry === true) continue;
-    // What a class brings along, as an AbortController given for its signal, was not stated by anybody.
+    // Ignore inherited properties, which the caller did not set. For example, an AbortController
+    // may be passed as the options for its `signal`.
     if (entry === undefined && !Object.hasOwn(given, name)) continue;
     if (entry === undefined) return prefix + name;
     if (typeof value !== 'object' || value === null) continue;
@@ -46,7 +55,10 @@ function unknownName(given: Given, known: NameTable, prefix: string): string | u
   return undefined;
 }
 
-/** The same name at its right place, else near names, else all there are. */
+/**
+ * Builds the hint for an unknown option: the same name at its correct nesting level, otherwise
+ * similar names, otherwise all valid names.
+ */
 function describeKnown(unknown: string, known: NameTable): string {
   const all = allNames(known, '');
   const last = lastOf(unknown);

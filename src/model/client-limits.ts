@@ -1,63 +1,131 @@
-/** The same as `limits.ts`, for what runs at callers and operators: the SDK, its integrations, the command line. */
+/**
+ * Limits and defaults for client-side code: the SDK, its integrations and the CLI. Server-side
+ * limits are in `limits.ts`.
+ */
 
 // ---- The command line ----
-/** Of an answer to a health check: its status decides, the rest is only read past. */
+/**
+ * Maximum bytes read from a health check response. Only the status code matters; the body is read
+ * and discarded.
+ */
 export const CHECK_BODY_BYTES_MAX = 64 * 1024;
-/** Between probes of a server that has never been well: it is about to be. */
+/**
+ * Probe interval for a server that has not yet passed a health check. It is short because the
+ * server is probably still starting.
+ */
 export const CHECK_STARTING_INTERVAL_MS = 500;
-/** In one environment variable of a command run by a watch: Linux takes 128 KiB of one string. */
+/**
+ * Maximum size of one environment variable passed to a watch hook. Linux limits a single string to
+ * 128 KiB.
+ */
 export const HOOK_VARIABLE_BYTES_MAX = 120 * 1024;
-/** One run of a command that a watch starts: the changes behind it wait. Rendering and reloading take seconds. */
+/**
+ * Default timeout for one run of a watch hook. Later changes wait while it runs. Rendering and
+ * reloading normally take seconds.
+ */
 export const HOOK_MS_DEFAULT = 5 * 60_000;
-/** Between the last change and the files that it changes: a rolling deploy reloads a proxy a few times, not hundreds. */
+/**
+ * Default debounce delay between the last change and rendering templates, so that a rolling deploy
+ * reloads a proxy a few times instead of hundreds.
+ */
 export const RENDER_DEBOUNCE_MS_DEFAULT = 100;
 /**
- * Copies of another registry's instances stay for so long without their mirror: time for a service manager to start it
- * again, or a machine.
+ * Session timeout of a registry mirror. Mirrored instances stay registered this long after the
+ * mirror stops, which leaves time to restart the process or its machine.
  */
 export const MIRROR_SESSION_MS = 120_000;
-/** For servers to come back to a registry that had lost sight of them, before their copies go. */
+/**
+ * How long the mirror keeps instances after the source registry lost many at once, so that they can
+ * re-register there before their copies are removed.
+ */
 export const MIRROR_DOUBT_MS = 30_000;
-/** Registrations, changes and ends of a mirror under way at once: well below ATTACHMENT_REQUESTS_MAX. */
+/**
+ * Maximum number of concurrent register, update and deregister requests from a mirror. Well below
+ * ATTACHMENT_REQUESTS_MAX.
+ */
 export const MIRROR_ACTS_MAX = 500;
-/** Questions to a Consul under way at once: its servers take 200 connections of one address. */
+/**
+ * Maximum number of concurrent requests to Consul. Consul servers accept 200 connections per client
+ * address.
+ */
 export const CONSUL_QUESTIONS_MAX = 50;
-/** Between two readings of a Consul, or as long as the last one took: each asks for every service. */
+/**
+ * Minimum pause between two reads of the Consul catalog. Each read queries every service, so the
+ * pause is at least as long as the previous read took.
+ */
 export const CONSUL_READ_PAUSE_MS = 100;
-/** Of one of its answers: twenty thousand instances of a service take 1.5 kB each. */
+/** Maximum size of one Consul response. It fits a service with 20,000 instances of 1.5 kB each. */
 export const CONSUL_ANSWER_CHARACTERS_MAX = 32 * 1024 * 1024;
-/** Of a Kubernetes' list, and of what a watch says before the next one: 150,000 pods, the most it is made for, take half. */
+/**
+ * Maximum size of a Kubernetes list response, and of the watch events received before the next
+ * list. 150,000 pods, the Kubernetes maximum, need half of it.
+ */
 export const KUBERNETES_LIST_CHARACTERS_MAX = 128 * 1024 * 1024;
-/** Of its list, with 500 slices each: more than those characters hold, unless they are empty. */
+/**
+ * Maximum number of pages in a Kubernetes list, at 500 EndpointSlices per page. The size limit is
+ * reached first unless the pages are empty.
+ */
 export const KUBERNETES_PAGES_MAX = 1000;
-/** Requests to a ZooKeeper under way at once: half of what one of its servers takes. */
+/**
+ * Maximum number of concurrent requests to ZooKeeper: half of what one ZooKeeper server accepts.
+ */
 export const ZOOKEEPER_QUESTIONS_MAX = 500;
-/** Of completion: what a shell shows without asking twice. */
+/**
+ * Maximum number of shell completion candidates, chosen so that a shell displays them without
+ * asking for confirmation.
+ */
 export const COMPLETIONS_MAX = 200;
 
 // ---- Callers ----
-/** Asked for at once, without an answer: the secret of each is kept for the next attempt. */
+/**
+ * Maximum number of session open requests that got no response. The client retains the secret of
+ * each for the retry.
+ */
 export const UNHEARD_SESSIONS_MAX = 256;
 
-/** Instances whose calls could not be reported yet, some 250 bytes each; of more only the sums of their services are kept. */
+/**
+ * Maximum number of instances with unreported call statistics (about 250 bytes each). Beyond this,
+ * only per-service totals are retained.
+ */
 export const CALLED_KEPT_MAX = 10_000;
 
 // ---- Integrations of callers ----
-/** Addresses of one service whose health is watched, each over a connection of its own. */
+/**
+ * Maximum number of addresses per service with a gRPC health watch. Each watch uses its own
+ * connection.
+ */
 export const GRPC_HEALTH_WATCHES_MAX = 1024;
-/** Services behind one dispatcher, each with a view: their names come from URLs. The one unused for longest is closed. */
+/**
+ * Maximum number of service views per HTTP dispatcher. Service names come from request URLs, so the
+ * least recently used view is closed.
+ */
 export const DISPATCHER_SERVICES_MAX = 1024;
-/** Kinds of picks (role, tags) with a picker of their own, which may hold a whole list; the one unused for longest goes. */
+/**
+ * Maximum number of cached pickers, one per combination of role and tags. Each may hold a full
+ * instance list. The least recently used one is evicted.
+ */
 export const PICK_KINDS_MAX = 64;
-/** Hosts that a service's redirects lead to: a handful, and their names come from answers. The longest unused goes. */
+/**
+ * Maximum number of redirect target hosts tracked per service. There are usually few, but the names
+ * come from responses. The least recently used one is evicted.
+ */
 export const REDIRECT_HOSTS_MAX = 256;
-/** Pools of instances that are gone and whose last requests are awaited; of more the oldest is destroyed. */
+/**
+ * Maximum number of draining connection pools for deregistered instances. Beyond this, the oldest
+ * pool is destroyed.
+ */
 export const RETIRED_POOLS_MAX = 256;
-/** How long those last requests are awaited. */
+/** How long a draining connection pool may wait for its in-flight requests. */
 export const RETIRED_POOL_MS_MAX = 300_000;
 
 // ---- Last known instances on a caller's disk ----
-/** Of one service: some 50,000 instances. More is not kept. */
+/**
+ * Maximum size of the disk cache file of one service (about 50,000 instances). Larger instance
+ * lists are not cached.
+ */
 export const SAVED_ROLL_BYTES_MAX = 16 * 1024 * 1024;
-/** In one folder, the oldest go first: services whose names are used once must not fill a disk. */
+/**
+ * Maximum number of files in one disk cache directory. The oldest are deleted first, so that
+ * single-use service names cannot fill the disk.
+ */
 export const SAVED_ROLLS_MAX = 4096;

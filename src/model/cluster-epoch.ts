@@ -1,35 +1,41 @@
 /**
- * Which cluster, and which history of it. Revisions mean something within one history only: they are never
- * compared with those of another one. Wherever a revision leaves the members, the token of its history goes
- * with it.
+ * The cluster epoch identifies a cluster and its generation, which changes with each disaster
+ * recovery. Revisions are comparable only within one epoch, so the epoch token accompanies every
+ * revision that members send to clients.
  */
 import { asClusterId, type ClusterId } from './ids.js';
 
 export interface History {
-  /** The cluster's id: drawn when it was founded, the same for as long as it lives. */
+  /** The cluster ID. It is generated at bootstrap and never changes. */
   readonly lineage: ClusterId;
-  /** 1 at first, and one more with each recovery of a lost majority. */
+  /** Starts at 1 and is incremented by each recovery from quorum loss. */
   readonly generation: number;
-  /** Random: tells two recoveries of one generation apart. Empty in the first. */
+  /**
+   * Random nonce that distinguishes two recoveries with the same generation. Empty in the first
+   * generation.
+   */
   readonly mark: string;
 }
 
-/** What a cluster is called whose operator gave it no name. */
+/** The cluster name that is used if the operator does not configure one. */
 export const DEFAULT_CLUSTER = 'rollcall';
 
 const LINEAGE = /^[A-Za-z0-9_-]{1,64}$/;
 const MARK = /^[A-Za-z0-9_-]{0,64}$/;
-/** Fits into a header, an SSE id, an ETag and a file name. */
+/**
+ * Format of an epoch token. It is safe to use in an HTTP header, an SSE id, an ETag and a file
+ * name.
+ */
 const TOKEN = /^([A-Za-z0-9_-]{1,64})\.([1-9]\d{0,15})(?:\.([A-Za-z0-9_-]{1,64}))?$/;
 
-/** Of a cluster that was founded, and never recovered. */
+/** Returns the epoch of a newly bootstrapped cluster that has never been recovered. */
 export function firstHistory(lineage: ClusterId): History {
   return { lineage, generation: 1, mark: '' };
 }
 
 /**
- * From its parts as others have written them; undefined when they are none. Whoever does not write a generation
- * knows of none but the first.
+ * Builds a cluster epoch from externally supplied parts, or returns undefined if they are invalid.
+ * A missing generation means generation 1.
  */
 export function historyFrom(lineage: string, generation = 1, mark = ''): History | undefined {
   const isCounted = Number.isSafeInteger(generation) && generation >= 1;
@@ -37,7 +43,10 @@ export function historyFrom(lineage: string, generation = 1, mark = ''): History
   return { lineage: asClusterId(lineage), generation, mark };
 }
 
-/** One word without spaces, as in `3f2a90….1`. Two are the same exactly when their histories are. */
+/**
+ * Formats a cluster epoch as a token without spaces, such as `3f2a90….1`. Two tokens are equal
+ * exactly when their epochs are.
+ */
 export function historyToken({ lineage, generation, mark }: History): string {
   return mark === '' ? `${lineage}.${generation}` : `${lineage}.${generation}.${mark}`;
 }
@@ -47,7 +56,10 @@ export function parseHistory(token: string): History | undefined {
   return historyFrom(lineage, Number(generation), mark);
 }
 
-/** Whether the cluster went on from `older`, which has ended. */
+/**
+ * Returns whether `later` is a newer generation of the same cluster, and therefore supersedes
+ * `older`.
+ */
 export function isLaterHistory(later: History, older: History): boolean {
   return later.lineage === older.lineage && later.generation > older.generation;
 }

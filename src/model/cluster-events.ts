@@ -1,13 +1,19 @@
-/** What has happened to a cluster of late, as people want to read it: much of one kind at once is one event. */
+/**
+ * Recent cluster events for display to operators. Many simultaneous instance changes of the same
+ * kind are aggregated into one event.
+ */
 
 import type { DepartureReason } from './audit-records.js';
 import type { Revision } from './ids.js';
 import type { LogLine } from './log-buffer.js';
 
 /**
- * joined: registered, also as a suspect that came back. lost: disconnected or expired. left:
- * deregistered or revoked. replaced: another registration took the id. suspect: timed out, and
- * served as a last resort.
+ * The kind of a bulk instance change:
+ * - joined: registered, including a suspect that came back.
+ * - lost: disconnected or expired.
+ * - left: deregistered or revoked.
+ * - replaced: another registration took over the id.
+ * - suspect: timed out, and is served as a last resort.
  */
 export type BulkChangeKind = 'joined' | 'lost' | 'left' | 'replaced' | 'suspect';
 
@@ -21,59 +27,71 @@ export const MOVEMENT_OF: Readonly<Record<DepartureReason, BulkChangeKind>> = {
   replaced: 'replaced',
 };
 
-/** What instances may have in common. `member`: through which their sessions were attached. `version`: the tag. */
+/**
+ * Attributes that the instances of a bulk change may have in common. `member` is the member that
+ * their sessions were attached to, and `version` is the version tag.
+ */
 export const TRAITS = ['service', 'reason', 'zone', 'host', 'member', 'version'] as const;
-/** One of those. */
+/** The name of an attribute that the instances of a bulk change may have in common. */
 export type AttributeName = (typeof TRAITS)[number];
 
-/** So many of those that were looked at have this in common. */
+/** An attribute value, and the number of sampled instances in a bulk change that have it. */
 export interface CommonAttribute {
   readonly name: AttributeName;
   readonly value: string;
   readonly count: number;
 }
 
-/** Instances that came or went together. */
+/** A group of instances that registered or deregistered at about the same time. */
 export interface BulkChangeEvent {
   readonly type: BulkChangeKind;
-  /** Of the first and of the last, milliseconds since 1970: stamps of the leader. */
+  /**
+   * Time of the first change (`until` is the time of the last), in Unix milliseconds by the
+   * leader's clock.
+   */
   readonly time: number;
   readonly until: number;
   readonly revision: Revision;
   readonly count: number;
-  /** The first few, as "service/id". */
+  /** The first few affected instances, as "service/id". */
   readonly names: readonly string[];
-  /** Of very many, shares are those of a sample of this size. */
+  /**
+   * The number of instances from which the common attributes were computed. Very large groups are
+   * sampled.
+   */
   readonly sample: number;
-  /** The largest of each trait first. */
+  /** The common attributes. For each attribute, the most frequent value comes first. */
   readonly commonAttributes: readonly CommonAttribute[];
-  /** From the record of departures, which holds the last of each service only: there may have been more. */
+  /**
+   * True if the event was rebuilt from the departure records. They retain only the latest
+   * departures of each service, so the count may be too low.
+   */
   readonly isPartial: boolean;
 }
 
-/** What the log of this member warned of, or reported as an error. */
+/** A warning or error from this member's log. */
 export interface LogLineEvent extends LogLine {
   readonly type: 'log';
 }
 
-/** This member began to follow another leader, or to lead. */
+/** A leader change observed by this member, including its own election. */
 export interface LeaderEvent {
   readonly type: 'leader';
   readonly time: number;
   readonly term: number;
-  /** Name of the leader; empty: there has been none since. */
+  /** The name of the leader. Empty if there has been no leader since this event. */
   readonly leader: string;
-  /** How long there was none before. */
+  /** How long the cluster had no leader before this event, in milliseconds. */
   readonly leaderlessMs: number;
 }
 
-/** Something that has happened to the cluster, as one member saw it. */
+/** A cluster event as observed by one member. */
 export type ClusterEvent = BulkChangeEvent | LeaderEvent | LogLineEvent;
 
-/** What one member knows of the past. */
+/** The recent cluster events that one member knows of. */
 export interface Timeline {
-  /** Since then it has seen everything itself. */
+  /** The time since which this member has observed all events itself. */
   readonly since: number;
-  /** Oldest first. */
+  /** The events, oldest first. */
   readonly events: readonly (BulkChangeEvent | LeaderEvent)[];
 }

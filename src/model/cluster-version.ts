@@ -1,46 +1,59 @@
 /**
- * The *cluster version*: a replicated number that says what may be written. Every entry of the log, every row of
- * the state and every checkpoint begins with the version that one must know to read it, so a member of an older
- * build stops before it misreads anything. A new cluster begins with the newest version that all its founders know. Later the
- * leader raises it once every member knows the next one and an operator says so: until then every member can go back to the
- * build that it had.
+ * The *cluster version* is a replicated number that gates which formats may be written. Every log
+ * entry, state row and checkpoint begins with the version required to read it, so a member that
+ * runs an older build stops instead of misreading data. A new cluster starts at the newest version
+ * that all initial members support. The leader raises the version once every member supports the
+ * next one and an operator requests the upgrade. Until then, every member can roll back to its
+ * previous build.
  */
 import type { CommandKind } from './command.js';
 import { RollcallError } from './errors.js';
 import type { Configuration } from './raft-log.js';
 
-/** That of the first release. Builds before it counted from 1, and this one reads nothing that they wrote. */
+/**
+ * The cluster version of the first release. Pre-release builds counted from 1, and this build
+ * cannot read their data.
+ */
 export const FIRST_VERSION = 10;
 
-/** What came with each version, the first at position 0. Append only. */
+/**
+ * The features that each cluster version added, starting with the first version at index 0. Append
+ * only.
+ */
 const VERSIONS: readonly string[] = ['everything up to the first release'];
 
-/** The newest that this build reads and writes. */
+/** The newest cluster version that this build can read and write. */
 export const KNOWN_VERSION = FIRST_VERSION + VERSIONS.length - 1;
 
-/** It stands in one byte. */
+/** The highest possible cluster version, because the version is encoded in one byte. */
 export const VERSION_MAX = 255;
 
-/** Kinds of command that came after the first version, with theirs. */
+/** The minimum cluster version of each command kind that was added after the first version. */
 const SINCE: Partial<Record<CommandKind, number>> = {};
 
-/** The cluster version from which on a kind of command may be written. */
+/** Returns the lowest cluster version at which the given kind of command may be written. */
 export function sinceVersion(kind: CommandKind): number {
   return SINCE[kind] ?? FIRST_VERSION;
 }
 
-/** What a cluster gets that goes from one version to a later one, as far as this build knows. */
+/**
+ * Lists the features that a cluster gains by upgrading between two versions, as far as this build
+ * knows them.
+ */
 export function newsBetween(from: number, to: number): readonly string[] {
   return VERSIONS.slice(from - FIRST_VERSION + 1, to - FIRST_VERSION + 1);
 }
 
-/** Refuses a configuration that only a newer build can read. */
+/** Throws NEWER_VERSION for a Raft configuration that only a newer build can read. */
 export function refuseUnread({ unread }: Configuration): void {
   if (unread === undefined) return;
   throw newerVersion('who the members are', { needed: unread.version, known: KNOWN_VERSION });
 }
 
-/** Why a member stops, or does not start: `what` was written under a version that its build does not know. */
+/**
+ * Creates the error with which a member stops or refuses to start, because `subject` was written
+ * under a cluster version that its build does not support.
+ */
 export function newerVersion(
   what: string,
   { needed, known }: { readonly needed: number; readonly known: number },
@@ -51,7 +64,10 @@ export function newerVersion(
   );
 }
 
-/** Why this build leaves alone what one from before the first release wrote. */
+/**
+ * Creates the error for data written by a pre-release build, which this build neither reads nor
+ * modifies.
+ */
 export function beforeFirstRelease(what: string): RollcallError {
   return new RollcallError(
     'OLDER_VERSION',

@@ -1,7 +1,7 @@
 /**
- * Every change that can be asked of the state machine. A log entry is an *envelope* (who asks, which
- * attempt) in front of a *body* (what is asked). Bodies are encoded once, by the door that received
- * them; commands are decided when applied, the same on every member.
+ * The commands of the replicated state machine. A log entry is an *envelope* (sender and attempt)
+ * followed by a *body* (the requested change). The protocol adapter that receives a request encodes
+ * its body once. The outcome is decided when the command is applied, identically on every member.
  */
 import type { Rule, RuleKind } from './access.js';
 import type { Author } from './audit-records.js';
@@ -9,7 +9,7 @@ import type { MemberId, Revision, SessionId, Term } from './ids.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
 import type { Refused } from './outcome.js';
 
-/** A version that matches any. */
+/** An expected version that matches every node version. */
 export const ANY_VERSION = -1;
 
 export interface Create {
@@ -17,10 +17,10 @@ export interface Create {
   readonly path: string;
   readonly data: Uint8Array;
   readonly nodeKind: NodeKind;
-  /** The name is completed by the parent's create count, ten digits. */
+  /** If true, the parent's create count is appended to the name as a ten-digit suffix. */
   readonly sequential: boolean;
   readonly ttlMs: number;
-  /** Empty: world, all permissions. */
+  /** The node's ACL. An empty list grants all permissions to everyone. */
   readonly acl: readonly AclEntry[];
 }
 
@@ -38,33 +38,36 @@ export interface Delete {
   readonly version: number;
 }
 
-/** A node and everything below, at one revision. At most DELETE_TREE_NODES_MAX nodes. */
+/**
+ * Deletes a node and all its descendants atomically, at one revision. Limited to
+ * DELETE_TREE_NODES_MAX nodes.
+ */
 export interface DeleteTree {
   readonly kind: 'deleteTree';
   readonly path: string;
-  /** For the past of what goes. */
+  /** The actor and reason to record in the value history of the deleted nodes. */
   readonly by?: Author | undefined;
 }
 
-/** Erases values that a path had. */
+/** Erases old values from the value history of a path. */
 export interface Forget extends Author {
   readonly kind: 'forget';
   readonly path: string;
-  /** Of the change that wrote it; 0: all of them. */
+  /** The revision that wrote the value to erase, or 0 to erase all old values. */
   readonly value: Revision;
 }
 
-/** Replaces a node's access list; needs ADMIN under the old one. */
+/** Replaces a node's ACL. Requires the ADMIN permission under the current ACL. */
 export interface SetAcl {
   readonly kind: 'setAcl';
   readonly path: string;
-  /** Empty: world, all permissions. */
+  /** The new ACL. An empty list grants all permissions to everyone. */
   readonly acl: readonly AclEntry[];
-  /** Expected version of the list or ANY_VERSION. */
+  /** Expected ACL version, or ANY_VERSION. */
   readonly version: number;
 }
 
-/** Bounds what may stand under a path. Both bounds 0: lifted. */
+/** Sets the quota of a subtree. Setting both limits to 0 removes the quota. */
 export interface SetQuota extends Author {
   readonly kind: 'setQuota';
   readonly path: string;
@@ -72,8 +75,9 @@ export interface SetQuota extends Author {
 }
 
 /**
- * By the leader only: a container whose last child went a while ago, or a ttl node past its time. A no-op
- * when any of the three numbers differs, or the node has children again.
+ * Leader-only command that deletes a container that has been empty for a while, or an expired TTL
+ * node. It is a no-op if either revision or the create count has changed, or if the node has
+ * children again.
  */
 export interface Reap {
   readonly kind: 'reap';
@@ -83,21 +87,26 @@ export interface Reap {
   readonly createCount: number;
 }
 
-/** All stated conditions must hold; unset ones are not looked at. */
+/**
+ * A precondition of a transaction. All conditions that are set must hold; unset fields are ignored.
+ */
 export interface Guard {
   readonly path: string;
   readonly exists?: boolean;
   readonly version?: number;
   readonly createRevision?: Revision;
   readonly modifyRevision?: Revision;
-  /** Of its list of children. */
+  /** The expected revision of the last change to the node's child list. */
   readonly childrenRevision?: Revision;
   readonly owner?: SessionId;
-  /** Exactly these bytes. */
+  /** The node's data must equal these bytes exactly. */
   readonly data?: Uint8Array;
 }
 
-/** Of a transaction: the node must be there, in that version, when its turn among the operations comes. */
+/**
+ * Transaction operation that requires the node to exist with the given version when this operation
+ * is evaluated.
+ */
 export interface Check {
   readonly kind: 'check';
   readonly path: string;
@@ -106,44 +115,51 @@ export interface Check {
 }
 
 /**
- * Of a transaction: numbers that a node had elsewhere, before it was moved here. Each becomes at least this; none
- * falls.
+ * Transaction operation that restores the counters of a node imported from another system. Each
+ * counter is raised to at least the given value and never decreases.
  */
 export interface Raise {
   readonly kind: 'raise';
   readonly path: string;
-  /** Changes of the data. */
+  /** The minimum data version (number of data changes). */
   readonly version: number;
-  /** Creates below it: the next sequence suffix. */
+  /** The minimum number of children created, which determines the next sequence suffix. */
   readonly createCount: number;
 }
 
 export type TreeOperation = Create | SetData | Delete;
 export type TransactOperation = TreeOperation | Check | Raise;
 
-/** Flat: guards first, then operations in order; all or nothing at one revision. */
+/**
+ * An atomic transaction at one revision. It checks the guards first, then applies the operations in
+ * order. Transactions cannot be nested.
+ */
 export interface Transact {
   readonly kind: 'transact';
   readonly guards: readonly Guard[];
   readonly operations: readonly TransactOperation[];
-  /** For the past of the values that it ends and writes. */
+  /**
+   * The actor and reason to record in the value history of the nodes that the transaction changes.
+   */
   readonly by?: Author | undefined;
 }
 
-/** Consumes its seq and does nothing: for a request the client gave up. */
+/**
+ * A no-op that consumes a session sequence number, in place of a request that the client abandoned.
+ */
 export interface Skip {
   readonly kind: 'skip';
 }
 
 /**
- * In the place of a change that the rules of access refuse, without its body: it consumes its seq, and is answered by what
- * stands here.
+ * Placeholder for a write that the access rules denied. It omits the write's body, consumes its
+ * sequence number, and yields the stored rejection as its result.
  */
 export interface Refuse {
   readonly kind: 'refuse';
-  /** Of the change, whose retry gets the same answer. */
+  /** Hash of the denied write's body, so that a retry gets the same response. */
   readonly bodyHash: number;
-  /** With full paths and names. */
+  /** The rejection to return. Its paths and names include the namespace root. */
   readonly refusal: Refused;
 }
 
@@ -152,82 +168,112 @@ interface OfInstance {
   readonly id: string;
 }
 
-/** Claims an id of a service for the envelope's session (or for nobody, when static). */
+/**
+ * Registers an instance by claiming its id for the envelope's session. A static instance has no
+ * owning session.
+ */
 export interface Register extends OfInstance {
   readonly kind: 'register';
   readonly address: string;
   readonly port: number;
   /** The instance as JSON (`codec/instance.ts`). */
   readonly data: Uint8Array;
-  /** Persistent instead of ephemeral. */
+  /** If true, the instance is persistent instead of ephemeral. */
   readonly isStatic: boolean;
-  /** Displace a live holder. */
+  /** If true, replaces a live registration that has the same id. */
   readonly takeover: boolean;
 }
 
-/** Changes what an instance says of itself (state, weight, tags); guarded by the claim. */
+/**
+ * Updates an instance's state, weight or tags. Only the registration that currently owns the id may
+ * do so.
+ */
 export interface UpdateInstance extends OfInstance {
   readonly kind: 'updateInstance';
   readonly data: Uint8Array;
-  /** The claim's incarnation; anything else is answered REPLACED or NO_NODE. */
+  /**
+   * The incarnation of the current registration. Any other value is rejected with REPLACED or
+   * NO_NODE.
+   */
   readonly incarnation: Revision;
 }
 
-/** If `who` is not empty, an operator acts, and the act goes into the audit. */
+/**
+ * Deregisters an instance. A non-empty actor marks an operator action, which is recorded in the
+ * audit log.
+ */
 export interface Deregister extends OfInstance, Author {
   readonly kind: 'deregister';
-  /** 0: whatever claim stands (an operator's hand). */
+  /**
+   * The incarnation to deregister. Operators pass 0 to remove whichever registration currently owns
+   * the id.
+   */
   readonly incarnation: Revision;
 }
 
-/** Sets or lifts an operator's override. */
+/** Sets or removes an operator override of an instance. */
 export interface SetOverride extends OfInstance {
   readonly kind: 'setOverride';
-  /** `lift`: what stood ends. */
+  /** The override to apply. `lift` removes the current override. */
   readonly action: Override['action'] | 'lift';
   readonly actor: string;
   readonly reason: string;
-  /** Milliseconds since 1970, or 0 for "until lifted". */
+  /** When the override expires, in Unix milliseconds. 0 keeps it until it is removed. */
   readonly until: number;
 }
 
-/** By the leader only: the time of an override has come. A no-op unless it is still the one of `revision`. */
+/**
+ * Leader-only command that removes an expired override. It is a no-op unless the current override
+ * is still the one set at `revision`.
+ */
 export interface ExpireOverride extends OfInstance {
   readonly kind: 'expireOverride';
   readonly revision: Revision;
 }
 
-/** Replaces a service's settings; makes the service when there is none. */
+/** Replaces a service's settings, and creates the service if it does not exist. */
 export interface SetSettings extends Author {
   readonly kind: 'setSettings';
   readonly service: string;
-  /** JSON (`codec/settings.ts`); empty: none, and an empty service may be reaped. */
+  /**
+   * The settings as JSON (`codec/settings.ts`). Empty data clears them, after which a service
+   * without instances may be reaped.
+   */
   readonly data: Uint8Array;
-  /** Expected version, 0 also standing for a service that does not exist; or ANY_VERSION. */
+  /** Expected version, or ANY_VERSION. Version 0 also matches a service that does not exist. */
   readonly version: number;
 }
 
-/** By the leader only: here every member takes the digest of its state, to compare. Changes nothing. */
+/**
+ * Leader-only digest marker. Every member computes a digest of its state at this entry, so that the
+ * digests can be compared. It changes no state.
+ */
 export interface MarkDigest {
   readonly kind: 'markDigest';
 }
 
-/** By the leader only: from here on entries and rows of this cluster version may be written. It never falls. */
+/**
+ * Leader-only command that raises the cluster version, allowing entries and rows of that version
+ * from here on. The version never decreases.
+ */
 export interface RaiseVersion {
   readonly kind: 'raiseVersion';
   readonly version: number;
 }
 
-/** The same by an operator's word, which the leader writes down once it may be followed. */
+/**
+ * Raises the cluster version at an operator's request. The leader proposes it once the upgrade is
+ * allowed.
+ */
 export interface Upgrade extends Author {
   readonly kind: 'upgrade';
-  /** The one that the cluster has, where only `isAuto` changes. */
+  /** The target cluster version. Equals the current version if only `isAuto` changes. */
   readonly version: number;
-  /** Later versions need no word. */
+  /** If true, later cluster versions are enabled automatically, without an operator request. */
   readonly isAuto: boolean;
 }
 
-/** Writes a rule of access, in place of the one of its kind and name. */
+/** Creates an access rule, or replaces the rule with the same kind and name. */
 export interface SetRule extends Author {
   readonly kind: 'setRule';
   readonly name: string;
@@ -240,21 +286,30 @@ export interface RemoveRule extends Author {
   readonly name: string;
 }
 
-/** Asked in the default namespace, like its removal. */
+/** Creates a namespace. Namespaces are created and removed from the default namespace. */
 export interface CreateNamespace extends Author {
   readonly kind: 'createNamespace';
   readonly name: string;
 }
 
-/** With its rules and quotas. Refused while somebody has a session in it. */
+/**
+ * Removes a namespace with its access rules and quotas. Rejected while the namespace has open
+ * sessions.
+ */
 export interface RemoveNamespace extends Author {
   readonly kind: 'removeNamespace';
   readonly name: string;
-  /** With its nodes, at most DELETE_TREE_NODES_MAX; otherwise refused while there are some. */
+  /**
+   * If true, also deletes the namespace's nodes (at most DELETE_TREE_NODES_MAX). Otherwise a
+   * non-empty namespace is rejected.
+   */
   readonly recursive: boolean;
 }
 
-/** By the leader only: serves a suspect, stops serving it, or forgets it (`state/suspects.ts`). */
+/**
+ * Leader-only command that starts serving a suspect instance, stops serving it, or removes it
+ * (`state/suspects.ts`).
+ */
 export interface UpdateSuspect {
   readonly kind: 'updateSuspect';
   readonly path: string;
@@ -275,7 +330,9 @@ export interface ReportTimeout {
   readonly timeoutMs: number;
 }
 
-/** An operator's word that the suspects of a service are gone. */
+/**
+ * Removes all suspect instances of a service after an operator has confirmed that they are gone.
+ */
 export interface DropSuspects extends Author {
   readonly kind: 'dropSuspects';
   readonly service: string;
@@ -317,7 +374,10 @@ export type CommandBody =
 
 export type CommandKind = CommandBody['kind'];
 
-/** What a leader proposes by itself: no door offers it, but for an operator's `Upgrade`, which he asks of the leader. */
+/**
+ * Commands that the leader proposes itself. Clients cannot submit them, except that an operator can
+ * ask the leader for an `Upgrade`.
+ */
 export type LeaderCommand =
   | Reap
   | ExpireOverride
@@ -329,12 +389,18 @@ export type LeaderCommand =
   | RaiseVersion
   | Upgrade;
 
-/** Where a request entered the cluster. Number 0: proposed by the leader itself, never forwarded, not sequenced. */
+/**
+ * Identifies the member through which a request entered the cluster. Request number 0 marks a
+ * command that the leader proposed itself, which is neither forwarded nor sequenced.
+ */
 export interface Origin {
   readonly member: MemberId;
-  /** Counts the starts of that member. */
+  /** The member's boot counter, incremented on each start. */
   readonly boot: number;
-  /** Counts its requests from 1; applied strictly in order, each once. */
+  /**
+   * The member's request number, starting at 1. Requests are applied strictly in this order,
+   * exactly once.
+   */
   readonly number: number;
 }
 
@@ -344,66 +410,87 @@ export interface Envelope {
   /** NO_SESSION for anonymous requests. */
   readonly session: SessionId;
   readonly epoch: number;
-  /** Rises by one per request of the session, from 1; 0 when anonymous. */
+  /**
+   * The request's sequence number within its session, starting at 1. It is 0 for a request without
+   * a session.
+   */
   readonly seq: number;
-  /** The client has the results of all seqs below this one. */
+  /** The client has received the results of all requests with a lower sequence number. */
   readonly ackedSeq: number;
-  /** "scheme:id" of whoever asks, empty for the anonymous world. */
+  /** The sender's identities, each as "scheme:id". Empty for an anonymous client. */
   readonly identities: readonly string[];
-  /** In which the body's paths and services are. Left out: the default one. */
+  /** The namespace of the paths and services in the body. Absent for the default namespace. */
   readonly namespace?: string;
-  /** For the sender, suspects whose session timed out do not exist (`state/hidden.ts`). */
+  /**
+   * If set, suspect instances whose session timed out are hidden from the sender
+   * (`state/hidden.ts`).
+   */
   readonly hidesSuspects?: true;
 }
 
 export interface Command {
   readonly envelope: Envelope;
   readonly body: CommandBody;
-  /** FNV-1a of the encoded body: tells a retry from another request with the same seq. 0 where there is no seq. */
+  /**
+   * FNV-1a hash of the encoded body. It distinguishes a retry from a different request with the
+   * same sequence number. 0 if the request has no sequence number.
+   */
   readonly bodyHash: number;
 }
 
-/** The place of a command in the log. */
+/** The revision, term and timestamp of the log entry that holds a command. */
 export interface EntryContext {
   readonly revision: Revision;
   readonly term: Term;
   readonly time: number;
 }
 
-/** Idempotent by the secret: the same hash gets the same session. */
+/** Opens a session. The command is idempotent: the same secret hash yields the same session. */
 export interface OpenSession {
   readonly kind: 'openSession';
   /** SHA-256 of the client's secret. */
   readonly secretHash: Uint8Array;
   readonly timeoutMs: number;
-  /** Disconnect grace, 0 for none (contract 6). */
+  /** Grace period after a disconnect, or 0 for none (contract 6). */
   readonly graceMs: number;
-  /** What the client says of itself; for people. */
+  /** A human-readable description supplied by the client. */
   readonly label: string;
 }
 
-/** Raises the attach epoch; older attachments are MOVED from here on. */
+/**
+ * Attaches a connection to a session and increments the attach epoch. From then on, requests from
+ * older connections are rejected with MOVED.
+ */
 export interface AttachSession {
   readonly kind: 'attachSession';
   readonly session: SessionId;
   readonly secretHash: Uint8Array;
 }
 
-/** The envelope's session ends; its ephemerals go in the same revision. */
+/** Closes the envelope's session and deletes its ephemeral nodes at the same revision. */
 export interface CloseSession {
   readonly kind: 'closeSession';
 }
 
-/** By the leader only: the peer closed the connection of this epoch. */
+/**
+ * Leader-only command that records that the client closed the session's connection with this attach
+ * epoch.
+ */
 export interface DetachSession {
   readonly kind: 'detachSession';
   readonly session: SessionId;
   readonly epoch: number;
-  /** A no-op unless it is the term of its entry (contract S4). */
+  /**
+   * The term in which the leader proposed this command. It is a no-op unless its log entry has the
+   * same term (contract S4).
+   */
   readonly term: Term;
 }
 
-/** By the leader only. A no-op when the session was active after `lastRevision` or attached again since. */
+/**
+ * Leader-only command that expires a session. It is a no-op if the session was active after
+ * `lastRevision` or has attached again.
+ */
 export interface ExpireSession {
   readonly kind: 'expireSession';
   readonly session: SessionId;
@@ -412,19 +499,26 @@ export interface ExpireSession {
   readonly term: Term;
   readonly cause: 'expiry' | 'grace';
   /**
-   * What becomes of its instances. `none`: the client closed the connection, so they are gone.
-   * Otherwise the session timed out and they are suspects, which are served while `listed`.
+   * What happens to the session's instances. With `none`, the client closed the connection and they
+   * are deregistered. Otherwise the session timed out and they become suspects, which are served
+   * while `listed`.
    */
   readonly suspects: 'none' | 'listed' | 'unlisted';
 }
 
-/** An operator ends a session: its nodes go, and the act is in the audit. */
+/**
+ * Revokes a session at an operator's request. Its ephemeral nodes are deleted, and the action is
+ * recorded in the audit log.
+ */
 export interface RevokeSession extends Author {
   readonly kind: 'revokeSession';
   readonly session: SessionId;
 }
 
-/** By the leader only: the rules may no longer let its owner have the session, or what he has registered in it. */
+/**
+ * Leader-only command that re-authorizes a session, because the access rules may no longer allow
+ * its owner to keep the session or its registrations.
+ */
 export interface ReviewSession {
   readonly kind: 'reviewSession';
   readonly session: SessionId;

@@ -1,6 +1,12 @@
-/** What a member finds out about its process, its machine and its way to the others when somebody asks. */
+/**
+ * Diagnostics that a member collects on request about its process, its machine and its connectivity
+ * to other members.
+ */
 
-/** Undefined: the system does not say. */
+/**
+ * The result of a member's self-check. A field is undefined if the operating system does not report
+ * it.
+ */
 export interface MemberDiagnostics {
   /** Versions of Node.js and of the operating system. */
   readonly runtime: string;
@@ -8,67 +14,78 @@ export interface MemberDiagnostics {
   readonly files: {
     readonly open: number | undefined;
     readonly max: number | undefined;
-    /** Connections that clients may have, by its settings. */
+    /** The configured maximum number of client connections. */
     readonly connectionsMax: number;
   };
   readonly memory: {
     readonly residentBytes: number;
-    /** What the process may have: of its container, else of the machine. */
+    /**
+     * The memory available to the process: the container's limit, or else the machine's total
+     * memory.
+     */
     readonly limitBytes: number;
     readonly heapBytes: number;
     readonly heapMaxBytes: number;
-    /** Moved to disk by the system: each use of it waits. */
+    /**
+     * Process memory that the operating system has swapped out. Every access to it stalls the
+     * process.
+     */
     readonly swappedBytes: number | undefined;
   };
   readonly load: {
-    /** Of the last minute, to be compared with `processors`. */
+    /** The one-minute load average. Compare it with `processors`. */
     readonly average: number;
     readonly processors: number;
-    /** Longest time that the event loop was held up while it was examined. */
+    /** The maximum event loop lag measured during the self-check, in milliseconds. */
     readonly eventLoopLagMs: number;
   };
   readonly disk: {
     readonly freeBytes: number | undefined;
     readonly totalBytes: number | undefined;
-    /** What small writes to the data directory took until they were on disk, the shortest first. */
+    /**
+     * Latencies of small synced writes to the data directory, in milliseconds, in ascending order.
+     */
     readonly writesMs: readonly number[];
-    /** Why they could not be made, or not in time; empty: they were. */
+    /** The error if the test writes failed or timed out. Empty on success. */
     readonly error: string;
   };
   readonly peerProbes: readonly PeerProbe[];
-  /** Why newer files of its certificate are not taken; empty: those in use are the newest. */
+  /**
+   * Why the member could not reload its changed certificate files. Empty if it uses the latest
+   * files.
+   */
   readonly certificateError: string;
 }
 
-/** From this member to a port of another. */
+/** The result of a connectivity probe from this member to a port of another member. */
 export interface PeerProbe {
   readonly member: string;
-  /** peer: the members' own. client: where clients come. */
+  /** Which listener was probed: `peer` (member-to-member traffic) or `client` (client traffic). */
   readonly port: 'peer' | 'client';
-  /** HOST:PORT. */
+  /** The probed address, as HOST:PORT. */
   readonly address: string;
-  /** Until the connection stood. */
+  /** The time it took to establish the connection, in milliseconds. */
   readonly ms: number;
-  /** Why there is none; empty: there is. */
+  /** The connection error. Empty if the probe succeeded. */
   readonly error: string;
 }
 
-/** What takes long, and what may be why. A request that took long. */
+/** An entry of a member's slow request log. */
 export interface SlowRequest {
-  /** When it was answered, milliseconds since 1970. */
+  /** When the response was sent, in Unix milliseconds. */
   readonly time: number;
-  /** As in the metrics: "Tree/Get". */
+  /** The RPC method as named in the metrics, such as "Tree/Get". */
   readonly method: string;
-  /** OK, or an error's code. */
+  /** The result: "OK" or an error code. */
   readonly code: string;
   readonly ms: number;
-  /** A path, or a service with an instance; empty: of neither. */
+  /** The path, or the service and instance, that the request refers to. Empty if it has neither. */
   readonly subject: string;
-  /** Address of whoever asked. */
+  /** The client's address. */
   readonly from: string;
 }
 
-/** A node that holds much, or has many children. */
+/** A node with a large value or many children. */
 export interface LargeNode {
   readonly path: string;
   readonly bytes: number;

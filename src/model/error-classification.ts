@@ -1,7 +1,8 @@
 /**
- * Classifies the result of a call: from its status, its returned value, or its error, however the
- * client library has wrapped it. Also finds out whether the caller reached a limit of its own or
- * aborted, and whether anything was sent. Pure. A property whose getter throws counts as absent.
+ * Classifies the result of a call from its status, its returned value or its error, however the
+ * client library has wrapped it. Also detects whether the caller hit a local resource limit or
+ * aborted, and whether the request was sent at all. Pure. A property whose getter throws counts as
+ * absent.
  */
 import type { Instance } from './instance.js';
 
@@ -16,11 +17,17 @@ type Predicate<T> = (subject: T) => boolean;
 type Fields = Readonly<Record<string, unknown>>;
 type Read<T> = (fields: Fields) => T | undefined;
 
-/** How far causes are followed: fetch wraps once, dual-stack connects once more. */
+/**
+ * Maximum depth to which error causes are followed. `fetch` wraps an error once, and a dual-stack
+ * connect wraps it once more.
+ */
 const DEPTH_MAX = 4;
 
 const NO_MEMORY = 'this machine has no memory left for another connection';
-/** What would stop a call to any server, and what helps. What stops only the way to one is found out about that one. */
+/**
+ * Hints for local resource errors that would fail a call to any server, by error code. Errors that
+ * affect only one server count against that server instead.
+ */
 const LIMITS: ReadonlyMap<unknown, string> = new Map([
   [
     'EMFILE',
@@ -44,7 +51,7 @@ const REFUSED: ReadonlySet<unknown> = new Set([
   'EAI_AGAIN',
   'UND_ERR_CONNECT_TIMEOUT',
 ]);
-/** Of `node:http`, axios, got and undici. */
+/** The error codes with which `node:http`, axios, got and undici report an aborted request. */
 const GIVEN_UP: ReadonlySet<unknown> = new Set([
   'ABORT_ERR',
   'ERR_CANCELED',
@@ -52,12 +59,13 @@ const GIVEN_UP: ReadonlySet<unknown> = new Set([
   'UND_ERR_ABORTED',
 ]);
 
-/** Of a call, whoever was asked in vain. */
+/** Hard limit on the attempts of one call, including attempts that failed to connect. */
 const ASKED_MAX = 10;
 
 /**
- * Whether a call is not to be tried again, however it failed. Who refused it does not count against `maxAttempts`: half of a service may
- * have died at once. 1 turns retries off.
+ * Returns whether a call has used up its attempts and must not be retried. Attempts that failed to
+ * connect do not count against `maxAttempts`, because half of a service's instances may have died
+ * at once. A limit of 1 disables retries.
  */
 export function wasLastAttempt(
   maxAttempts: number,
@@ -69,9 +77,12 @@ export function wasLastAttempt(
 const GRPC_OK = 0;
 const GRPC_CANCELLED = 1;
 const GRPC_UNAVAILABLE = 14;
-/** How grpc-js says that a call was not begun because nobody could be connected to. */
+/**
+ * The error text with which grpc-js reports that a call never started because no connection could
+ * be established.
+ */
 const NOT_CONNECTED = 'No connection established';
-/** What HTTP would have as 5xx, but for methods that are not there. */
+/** The gRPC status codes that correspond to HTTP 5xx, except UNIMPLEMENTED. */
 const GRPC_FAULTS: ReadonlySet<number> = new Set([2, 4, 13, GRPC_UNAVAILABLE, 15]);
 
 const isGrpcFault = (code: number): boolean => GRPC_FAULTS.has(code);
@@ -101,7 +112,10 @@ export function resultOfValue<T>(value: T, isFailure?: Predicate<T>): CallResult
   return resultOfStatus(ownStatusOf(value) ?? 0, isFailure && (() => isFailure(value)));
 }
 
-/** Classifies a thrown error. An abort or a limit of the caller is `cancelled`, whatever `isFailure` says. */
+/**
+ * Classifies a thrown error. An abort or a local resource limit is always `cancelled`, regardless
+ * of `isFailure`.
+ */
 export function resultOf(error: unknown, isFailure?: Predicate<unknown>): CallResult {
   if (limitIn(error) !== undefined || wasGivenUp(error)) return 'cancelled';
   const result = responseIn(error) ?? 'error';
@@ -110,12 +124,18 @@ export function resultOf(error: unknown, isFailure?: Predicate<unknown>): CallRe
   return result === 'error' ? 'ok' : result;
 }
 
-/** The limit of its own that the caller has reached, with what helps; undefined: none. */
+/**
+ * Returns a hint if the error was caused by a local resource limit of the caller, otherwise
+ * undefined.
+ */
 export function limitIn(error: unknown): string | undefined {
   return find(error, (fields) => LIMITS.get(fields.code) ?? limitInText(fields));
 }
 
-/** Who logs the error alone shall read there that no server is at fault. */
+/**
+ * Appends the resource limit hint to the error's message and stack, so that logs show that the
+ * server is not at fault.
+ */
 export function nameLimit(error: unknown): void {
   const limit = limitIn(error);
   if (limit === undefined || !(error instanceof Error) || error.message.includes(limit)) return;
@@ -126,12 +146,15 @@ export function nameLimit(error: unknown): void {
   Reflect.defineProperty(error, 'stack', { ...change, value: stack.replace(message, () => told) });
 }
 
-/** Its time was up: of a signal, of the client. */
+/** Returns whether the error is a timeout, raised by an abort signal or by the client library. */
 export function wasLate(error: unknown): boolean {
   return holds(error, ({ name }) => name === 'TimeoutError');
 }
 
-/** By a signal or by hand; a time that was up is none of it. */
+/**
+ * Returns whether the caller aborted the call, through a signal or explicitly. A timeout does not
+ * count as an abort.
+ */
 export function wasGivenUp(error: unknown): boolean {
   if (wasLate(error)) return false;
   return holds(error, ({ name, code, metadata }) => {
@@ -140,7 +163,10 @@ export function wasGivenUp(error: unknown): boolean {
   });
 }
 
-/** Classifies the response that an error carries. With a 2xx status, something after it has failed. */
+/**
+ * Classifies the response attached to an error. A 2xx status counts as an error, because something
+ * failed after the headers arrived.
+ */
 function responseIn(error: unknown): CallResult | undefined {
   const status = find(error, statusOf);
   if (status !== undefined) return status >= 300 ? resultOfStatus(status) : 'error';
@@ -150,12 +176,18 @@ function responseIn(error: unknown): CallResult | undefined {
   return code === undefined ? undefined : resultOfGrpcStatus(code);
 }
 
-/** Whether nothing was sent: only then may a call be repeated elsewhere without asking whether it is idempotent. */
+/**
+ * Returns whether the call failed to connect, so that nothing was sent. Only then may a
+ * non-idempotent call be retried on another instance.
+ */
 export function wasRefused(error: unknown): boolean {
   return holds(error, (fields) => REFUSED.has(fields.code) || wasNotConnected(fields));
 }
 
-/** What happened on the way to anybody else proves nothing: the instance may have been called before. */
+/**
+ * Returns false if the error names a port that the instance does not have. A failure to connect to
+ * another server does not prove that the instance never received the request.
+ */
 export function isOnTheWayTo({ port, ports }: Instance, error: unknown): boolean {
   const found = find(error, (fields) =>
     typeof fields.port === 'number' ? fields.port : undefined,
@@ -172,7 +204,10 @@ function limitInText(fields: Fields): string | undefined {
   return LIMITS.get(/\bconnect (E\w+)/.exec(String(fields.details))?.[1]);
 }
 
-/** axios, ky and superagent, then got, then undici, http-errors and others. */
+/**
+ * Finds the HTTP status in an error: on its `response` (axios, ky, superagent, got), or else on the
+ * error itself (undici, http-errors and others).
+ */
 function statusOf(fields: Fields): number | undefined {
   return ownStatusOf(tryRead(fields, ({ response }) => response)) ?? ownStatusOf(fields);
 }
@@ -185,7 +220,10 @@ function ownStatusOf(value: unknown): number | undefined {
   return typeof statusCode === 'number' ? statusCode : undefined;
 }
 
-/** The object is the application's: a getter that throws must not change the outcome of its call. */
+/**
+ * Reads from an application-supplied object and ignores exceptions. A throwing getter must not
+ * change the outcome of the call.
+ */
 function tryRead<T>(fields: Fields, read: Read<T>): T | undefined {
   try {
     return read(fields);
@@ -198,7 +236,10 @@ function holds(error: unknown, test: (fields: Fields) => boolean): boolean {
   return find(error, (fields) => test(fields) || undefined) !== undefined;
 }
 
-/** In the error itself, else in what caused it; in several causes, when each of them has it. */
+/**
+ * Searches the error and then its chain of causes for a value. An aggregate error matches only if
+ * every inner error matches.
+ */
 function find<T>(error: unknown, read: Read<T>, depth = 0): T | undefined {
   if (!isObject(error) || depth > DEPTH_MAX) return undefined;
   const own = tryRead(error, read);

@@ -1,6 +1,7 @@
 /**
- * Every way in which a request can fail. `RefusalCode`s are decided by the replicated state machine;
- * the others by the member or the client on the way there. Match on `code`, never on text.
+ * Error codes and the `RollcallError` class. The replicated state machine returns the
+ * `RejectionCode`s; the other codes come from the member or the client before a request is applied.
+ * Match on `code`, never on the message.
  */
 
 import { RETRY_AFTER_MS } from './limits.js';
@@ -55,14 +56,17 @@ const FAILURES = [
 ] as const;
 
 export type RefusalCode = (typeof REFUSALS)[number];
-/** Why a request failed: what programs branch on. */
+/** The machine-readable code that says why a request failed. Programs should branch on it. */
 export type ErrorCode = RefusalCode | (typeof FAILURES)[number];
 
-/** In the order of their numbers in the log's codec: append only. */
+/**
+ * The state machine's rejection codes. Append only: the index of a code is its numeric value in the
+ * log codec.
+ */
 export const REFUSAL_CODES: readonly RefusalCode[] = REFUSALS;
 export const ERROR_CODES: readonly ErrorCode[] = [...REFUSALS, ...FAILURES];
 
-/** Sending the same request again can succeed without anything else changing first. */
+/** Error codes for which retrying the same request can succeed without any other change. */
 const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_QUORUM',
   'TIMEOUT',
@@ -71,7 +75,10 @@ const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAVAILABLE',
 ]);
 
-/** `not-applied`: certainly without effect. `unknown`: it may have been or may yet be applied. */
+/**
+ * Whether a failed request took effect. `not-applied`: it definitely did not. `unknown`: it may
+ * have been applied, or may still be.
+ */
 export type FailureOutcome = 'not-applied' | 'unknown';
 
 export const ERROR_REASONS = [
@@ -90,10 +97,10 @@ export const ERROR_REASONS = [
   'LIMIT_MISMATCH',
 ] as const;
 
-/** Distinguishes failures that share a code but need different remedies. */
+/** Distinguishes failures that share an error code but need different fixes. */
 export type ErrorReason = (typeof ERROR_REASONS)[number];
 
-/** What is known of a failure beside its code. */
+/** Optional details of a `RollcallError` in addition to its code and message. */
 export interface ErrorOptions {
   readonly reason?: ErrorReason | undefined;
   readonly outcome?: FailureOutcome;
@@ -105,7 +112,10 @@ export interface ErrorOptions {
 
 const BRAND = Symbol.for('rollcall.error');
 
-/** The one operating error. Recognise it with `isRollcallError`, which survives duplicate packages. */
+/**
+ * The error class for all operational failures. Check for it with `isRollcallError`, which also
+ * works when several copies of the package are installed.
+ */
 export class RollcallError extends Error {
   override readonly name = 'RollcallError';
   readonly code: ErrorCode;
@@ -113,11 +123,14 @@ export class RollcallError extends Error {
   readonly reason: ErrorReason | undefined;
   readonly retryable: boolean;
   readonly outcome: FailureOutcome;
-  /** When OVERLOADED: how long to wait, milliseconds. */
+  /** For OVERLOADED errors, how long to wait before retrying, in milliseconds. */
   readonly retryAfterMs: number | undefined;
-  /** The member that answered, HOST:PORT. */
+  /** The member that returned the error, as HOST:PORT. */
   readonly endpoint: string | undefined;
-  /** Transactions: which operation refused (from 0), or −1 − position of the guard that failed. */
+  /**
+   * For transactions, the zero-based index of the rejected operation, or −1 − index of the guard
+   * that failed.
+   */
   readonly position: number | undefined;
   readonly [BRAND] = true;
 
@@ -136,7 +149,10 @@ export class RollcallError extends Error {
   }
 }
 
-/** Whether it is one of ours, and with `code`: that one. Holds across copies of the package. */
+/**
+ * Returns whether the value is a `RollcallError`, and has the given `code` if one is passed. Works
+ * across multiple copies of the package.
+ */
 export function isRollcallError<C extends ErrorCode>(
   error: unknown,
   code?: C,
@@ -149,12 +165,18 @@ export function invalid(text: string): RollcallError {
   return new RollcallError('INVALID_ARGUMENT', text);
 }
 
-/** By a member that may take the same a moment later. */
+/**
+ * Creates the OVERLOADED error with which a member rejects a request that it may accept shortly
+ * afterwards.
+ */
 export function overloaded(text: string): RollcallError {
   return new RollcallError('OVERLOADED', text, { retryAfterMs: RETRY_AFTER_MS });
 }
 
-/** Of an abort: its time was up, as by `AbortSignal.timeout`; nobody has changed his mind. */
+/**
+ * Returns whether an abort reason is a timeout, as from `AbortSignal.timeout`, rather than a
+ * deliberate cancellation.
+ */
 export function isTimeout(reason: unknown): boolean {
   if (isRollcallError(reason, 'TIMEOUT')) return true;
   return reason instanceof Error && reason.name === 'TimeoutError';

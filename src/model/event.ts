@@ -1,11 +1,14 @@
-/** What a watch delivers: one event per changed node, all events of a revision together. */
+/**
+ * Watch event types. A watch delivers one event per changed node, and delivers all events of a
+ * revision together.
+ */
 import type { Revision } from './ids.js';
 import type { NodeStat, Override } from './node.js';
 
-/** What happened to a node. */
+/** The kind of change that a watch event reports for a node. */
 export type EventType = 'created' | 'changed' | 'deleted' | 'overridden';
 
-/** Why a change was made: the act or the rule behind it. */
+/** The cause of a change: the action or automatic rule that triggered it. */
 export type Cause =
   | 'client'
   | 'close'
@@ -13,10 +16,10 @@ export type Cause =
   | 'grace'
   | 'operator'
   | 'takeover'
-  /** An emptied container, or a ttl node past its time. */
+  /** The leader deleted an empty container or an expired TTL node. */
   | 'reap'
   | 'revoke'
-  /** The rules of access no longer let its owner have it. */
+  /** The access rules no longer allow the owner to keep the node. */
   | 'denied'
   | 'restore'
   /** An instance that timed out was listed as a suspect, or is no longer listed. */
@@ -28,29 +31,38 @@ export interface TreeEvent {
   readonly type: EventType;
   readonly path: string;
   readonly revision: Revision;
-  /** Position among the events of its revision. */
+  /** The index of this event among the events of its revision. */
   readonly ordinal: number;
   readonly stat: NodeStat;
-  /** The data after the change; of a deleted node, what it held last. */
+  /** The node's data after the change. For a deleted node, its last data. */
   readonly data: Uint8Array;
   readonly cause: Cause;
-  /** Instances: the override in force after the event. */
+  /** For an instance node, the operator override in force after the event. */
   readonly override?: Override;
-  /** Of a change below a service: until then the node held no instance. */
+  /**
+   * For a change to a child of a service node: true if the node held no valid instance before the
+   * change.
+   */
   readonly wasVacant?: boolean;
   /** The node is a suspect whose session timed out, or was one until this event deleted it. */
   readonly isHidden?: boolean;
-  /** Interned id of the node's access list, checked when the event is delivered. */
+  /** Interned id of the node's ACL, which is checked when the event is delivered. */
   readonly aclId: number;
 }
 
-/** What an event is for a client that does not see hidden nodes (`state/hidden.ts`), if anything. */
+/**
+ * Returns the event type as seen by a client that cannot see hidden nodes (`state/hidden.ts`), or
+ * undefined if that client gets no event.
+ */
 export function visibleEventType({ type, cause, isHidden }: TreeEvent): EventType | undefined {
   if (isHidden === true) return type === 'changed' && cause === 'loss' ? 'deleted' : undefined;
   return cause === 'reclaim' ? 'created' : type;
 }
 
-/** All events of one revision. Shared by every subscriber, so what a door encodes it can keep here. */
+/**
+ * All events of one revision. All subscribers share the same batch object, so a protocol adapter
+ * can cache its encoding per batch.
+ */
 export interface EventBatch {
   readonly revision: Revision;
   readonly events: readonly TreeEvent[];

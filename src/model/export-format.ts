@@ -1,17 +1,20 @@
-/** A node as a line of JSON: what `rollcall tree export` prints and `rollcall tree import` reads, and the page as well. */
+/**
+ * The NDJSON format for nodes that `rollcall tree export` writes and `rollcall tree import` reads.
+ * The web UI uses it too.
+ */
 
-/** Only the path must be there. */
+/** One line of a tree export. Only `path` is required. */
 export interface NodeLine {
   readonly path: string;
   readonly data?: string;
-  /** base64: the data is no text. */
+  /** The encoding of `data`. Binary data uses base64. */
   readonly encoding?: 'utf8' | 'base64';
-  /** No data at all, which ZooKeeper's clients tell from empty data. */
+  /** True if the node has null data, which ZooKeeper clients distinguish from empty data. */
   readonly isNull?: boolean;
   readonly kind?: 'persistent' | 'container' | 'ttl';
   readonly ttlMs?: number;
   readonly version?: number;
   readonly createCount?: number;
-  /** Empty: everyone may do everything. */
+  /** The node's ACL. An empty list grants all permissions to everyone. */
   readonly acl?: readonly string[];
 }

@@ -1,6 +1,6 @@
 /**
- * The numbers and names by which things are told apart. All numbers are safe integers, branded so
- * that a term can never be passed where an index is wanted. Ids of members and clusters are hex text.
+ * Identifier types. All numeric ids are safe integers, branded so that a term cannot be passed
+ * where an index is expected. Member and cluster ids are hex strings.
  */
 
 type Brand<T, Name extends string> = T & { readonly __brand: Name };
@@ -11,16 +11,21 @@ export type Term = Brand<number, 'Term'>;
 /** Position in the Raft log. The first entry is 1; 0 means "before the log". */
 export type Index = Brand<number, 'Index'>;
 
-/** The index of the entry that made a change: one number orders everything (DECISIONS 1). */
+/**
+ * The Raft index of the entry that made a change. Revisions give all changes a total order
+ * (DECISIONS 1).
+ */
 export type Revision = Index;
 
-/** The revision of the entry that opened the session. 0 is "no session". */
+/** A session id is the revision of the entry that opened the session. 0 means "no session". */
 export type SessionId = Brand<number, 'SessionId'>;
 
-/** Random, minted once per data directory, never reused: 16 hex digits. */
+/** A random member id of 16 hex digits, generated once per data directory and never reused. */
 export type MemberId = Brand<string, 'MemberId'>;
 
-/** Hash over the sorted (name, id) list of the founding members: 32 hex digits. */
+/**
+ * The cluster id: a hash of the sorted (name, id) list of the initial members, as 32 hex digits.
+ */
 export type ClusterId = Brand<string, 'ClusterId'>;
 
 export const asTerm = (n: number): Term => n as Term;
@@ -30,7 +35,10 @@ export const asSessionId = (n: number): SessionId => n as SessionId;
 export const asMemberId = (s: string): MemberId => s as MemberId;
 export const asClusterId = (s: string): ClusterId => s as ClusterId;
 
-/** No session: the owner of persistent nodes and the sender of anonymous requests. */
+/**
+ * The session id that means "no session". Persistent nodes have it as their owner, and sessionless
+ * requests as their sender.
+ */
 export const NO_SESSION = asSessionId(0);
 export const NO_INDEX = asIndex(0);
 export const NO_TERM = asTerm(0);

@@ -1,45 +1,52 @@
 /**
- * A registered server of a service, as callers see it. Stored as JSON in the field set of Curator's
- * x-discovery ServiceInstance, with our own fields beside them (`codec/instance.ts`).
+ * Types for a registered instance of a service, as callers see it. An instance is stored as JSON
+ * with the fields of Curator's x-discovery ServiceInstance plus Rollcall's own fields
+ * (`codec/instance.ts`).
  */
 import type { Revision } from './ids.js';
 import type { Override } from './node.js';
 
-/** Of an instance. Only those that are UP get new requests. */
+/** The lifecycle state of an instance. Only UP instances receive new requests. */
 export type InstanceState = 'STARTING' | 'UP' | 'DRAINING' | 'DOWN';
 
-/** Protocols of URLs that speak TLS. */
+/** URL schemes that imply TLS. */
 export const TLS_PROTOCOLS: ReadonlySet<string> = new Set(['https', 'grpcs', 'wss', 'tls']);
 
 export const INSTANCE_STATES: readonly InstanceState[] = ['STARTING', 'UP', 'DRAINING', 'DOWN'];
 
-/** What a server says of itself. */
+/** The registration data that a server provides about itself. */
 export interface InstanceSpec {
   readonly service: string;
   readonly id: string;
   /** Host name, IPv4 or IPv6 literal without brackets. */
   readonly address: string;
   readonly port: number;
-  /** Further named ports, as in { metrics: 9100 }. */
+  /** Additional named ports, such as `{ metrics: 9100 }`. */
   readonly ports: Readonly<Record<string, number>>;
-  /** "http", "https", "grpc", "tcp"…; makes the URL's scheme. */
+  /** The scheme of the instance's URL, such as "http", "https", "grpc" or "tcp". */
   readonly protocol: string;
   readonly basePath: string;
-  /** Relative share of the load, ≥ 0; 100 unless stated. */
+  /** Relative load balancing weight, ≥ 0. Defaults to 100. */
   readonly weight: number;
   readonly zone: string;
   readonly tags: Readonly<Record<string, string>>;
   readonly state: InstanceState;
-  /** Milliseconds since 1970, the registering side's clock: for people only. */
+  /**
+   * Registration time in Unix milliseconds, by the registering client's clock. For display only.
+   */
   readonly registeredAt: number;
 }
 
-/** What a registration may state of its server besides its port; the rest follows from where it is made. */
+/**
+ * The optional fields of a registration. The service, id, port and registration time are supplied
+ * separately.
+ */
 export type StatedFields = Omit<InstanceSpec, 'service' | 'id' | 'port' | 'registeredAt'>;
 
 /**
- * The one table of those fields, each with its value where nobody states one (an address is chosen then). The options
- * of the SDK and of `rollcall register`, its rows and what integrations pass on follow from it.
+ * The default value of each optional registration field. An empty address is detected
+ * automatically. This is the single list of these fields: the SDK options, the flags and output of
+ * `rollcall register`, and the integrations are derived from it.
  */
 export const FIELD_DEFAULTS: StatedFields = {
   address: '',
@@ -54,10 +61,13 @@ export const FIELD_DEFAULTS: StatedFields = {
 
 const FIELD_NAMES = Object.keys(FIELD_DEFAULTS) as (keyof StatedFields)[];
 
-/** The same fields by name, for the tables of options. */
+/** The names of the optional registration fields, for use in option validation schemas. */
 export const STATED_FIELDS = eachField(() => true) as Readonly<Record<keyof StatedFields, true>>;
 
-/** An object that has those fields, each with the value that it is given. */
+/**
+ * Builds an object that has every optional registration field, calling the given function for each
+ * value.
+ */
 export function eachField<Value>(
   of: (name: keyof StatedFields) => Value,
 ): Readonly<Record<keyof StatedFields, Value>> {
@@ -65,37 +75,45 @@ export function eachField<Value>(
   return Object.fromEntries(fields) as Record<keyof StatedFields, Value>;
 }
 
-/** Of an object that says more, those fields alone. */
+/** Copies only the optional registration fields from a larger object. */
 export function statedOf<Stated extends Partial<Record<keyof StatedFields, unknown>>>(
   stated: Stated,
 ): Pick<Stated, keyof StatedFields & keyof Stated> {
   return eachField((name) => stated[name]) as Pick<Stated, keyof StatedFields & keyof Stated>;
 }
 
-/** An instance on the roll. Order: (createRevision, ordinal), the order of joining. */
+/**
+ * An instance in the catalog. Instances are sorted in registration order, by (createRevision,
+ * ordinal).
+ */
 export interface Instance extends InstanceSpec {
-  /** In a view: the cluster whose revisions those are. One server has others in each. */
+  /**
+   * Set in a service view: the cluster that the revisions belong to. The same server has different
+   * revisions in each cluster.
+   */
   readonly cluster?: string;
-  /** Its number among all that ever joined the service. */
+  /** The instance's sequence number among all instances that ever registered with the service. */
   readonly sequence: number;
   /** Revision of the latest change. */
   readonly revision: Revision;
   readonly createRevision: Revision;
   readonly ordinal: number;
-  /** Fencing token: revision of the latest claim. */
+  /** Fencing token: the revision at which the id was last registered or taken over. */
   readonly incarnation: Revision;
-  /** protocol://address:port/basePath. */
+  /** The instance's URL, in the form protocol://address:port/basePath. */
   readonly url: string;
-  /** An operator's override is in force (state shows DRAINING). */
+  /** True while an operator override is in force. The state is then reported as DRAINING. */
   readonly overridden: boolean;
-  /** Set when it is. */
+  /** The operator override. Set only if `overridden` is true. */
   readonly override?: Override;
   /**
-   * It may be dead: it timed out, or came back with a backup, and has not registered since. A
-   * suspect that timed out is listed only while it is served as a last resort.
+   * True if the instance may be dead: it timed out or was restored from a backup, and has not
+   * registered since. A suspect that timed out is listed only while it is served as a last resort.
    */
   readonly suspect?: true;
-  /** It is a suspect that came back with a backup. Set only in views, not in unary responses. */
+  /**
+   * True for a suspect that was restored from a backup. Set only in views, not in unary responses.
+   */
   readonly restored?: true;
 }
 
@@ -106,21 +124,24 @@ export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'
 
 /** An instance that timed out, and has not registered again. */
 export interface RememberedSuspect {
-  /** As it was before the timeout, with an operator's drain applied. */
+  /** The instance as it was before the timeout, with any operator drain applied. */
   readonly instance: Instance;
-  /** What timed out. A lease and a TTL check count as sessions. */
+  /**
+   * Whether the instance's session or a health probe timed out. Leases and TTL checks count as
+   * sessions.
+   */
   readonly source: 'session' | 'probe';
-  /** Whether callers are given it. */
+  /** Whether the suspect is currently returned to callers. */
   readonly served: boolean;
-  /** Milliseconds since 1970, by the leader's clock. */
+  /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
-  /** The length of the timeout that ran out. */
+  /** The duration of the timeout that expired, in milliseconds. */
   readonly timeoutMs: number;
-  /** When it is forgotten, unless it registers again: milliseconds since 1970. */
+  /** When the suspect is removed unless it registers again, in Unix milliseconds. */
   readonly expiresAt: number;
 }
 
-/** Why an instance left. */
+/** Why an instance was removed from the catalog. */
 export type LeaveReason =
   | 'closed'
   | 'disconnected'
@@ -130,12 +151,13 @@ export type LeaveReason =
   | 'restored';
 
 /**
- * Why a reader of the roll sees it no more: `filtered` when it no longer fits the reader's filter, `unknown`
- * when it went in a gap that a marked snapshot closed.
+ * Why an instance disappeared from a subscriber's instance list. `filtered`: it no longer matches
+ * the subscriber's filter. `unknown`: it was removed during a gap in the event stream that a resync
+ * snapshot closed.
  */
 export type InstanceLeaveReason = LeaveReason | 'filtered' | 'unknown';
 
-/** What is not stated does not filter. */
+/** Selects instances by tags, zone and state. An omitted field matches all instances. */
 export interface InstanceFilter {
   readonly tags?: Readonly<Record<string, string>> | undefined;
   readonly zone?: string | undefined;

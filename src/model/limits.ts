@@ -1,567 +1,1064 @@
-/** Every bound in the system, with the reason for its value. Bytes, counts and milliseconds, as named. */
+/**
+ * All limits and defaults of the system, each with the reason for its value. The name gives the
+ * unit: bytes, a count or milliseconds.
+ */
 
-// ---- What all share (`fair-share.ts`) ----
-/** So many times what is free somebody may have: a single one four fifths of all, and of two with as much each four ninths. */
+// ---- Fair shares (`admission/fair-share.ts`) ----
+/**
+ * A client may use up to this multiple of a resource's free capacity. A single client thus gets
+ * four fifths of the total, and two equal clients get four ninths each.
+ */
 export const SHARE_OF_FREE_MAX = 4;
-/** Of all places: for operators alone. */
+/** The fraction of a shared resource's capacity that is reserved for operators. */
 export const LAST_PLACES_SHARE = 0.05;
 
 // ---- The tree ----
-/** ZooKeeper's classic ceiling (jute.maxbuffer); a node is a fact, not a file. */
+/**
+ * Maximum size of a node's data. It matches ZooKeeper's default (jute.maxbuffer), because nodes
+ * hold metadata, not files.
+ */
 export const NODE_DATA_BYTES_MAX = 1024 * 1024;
 export const PATH_BYTES_MAX = 4096;
-/** Keeps one apply near SLICE_MS_MAX. ZooKeeper has no bound but the request's bytes, and programs fill those. */
+/**
+ * Maximum number of operations per transaction, which keeps one apply near SLICE_MS_MAX. ZooKeeper
+ * limits only the request size, and applications do fill their requests.
+ */
 export const TRANSACTION_OPERATIONS_MAX = 10_000;
-/** Of an exported node: a node's data, where JSON writes each byte with six characters, and the rest of it. */
+/**
+ * Maximum length of one line of a tree export: the largest node data at six JSON characters per
+ * byte, plus the other fields.
+ */
 export const LINE_BYTES_MAX = 6 * NODE_DATA_BYTES_MAX + 64 * 1024;
-/** What a create count can be raised to: suffixes of sequential names have ten digits, and sort by them. */
+/**
+ * The highest value to which a create count can be advanced. Sequential names have ten-digit
+ * suffixes and are sorted by them.
+ */
 export const RAISED_COUNT_MAX = 9_999_999_999;
-/** A page of children or instances. */
+/** Maximum number of children or instances in one page of a listing. */
 export const PAGE_NODES_MAX = 1000;
-/** Bytes of node data in a page, so that an answer stays a fraction of the 4 MiB gRPC default. */
+/**
+ * Maximum node data in one page of a listing, so that a response stays well below gRPC's default
+ * limit of 4 MiB.
+ */
 export const PAGE_BYTES_MAX = 1024 * 1024;
 /**
- * Paths and data of an answer that comes in one piece: a few milliseconds of work. ZooKeeper's Java client reads 1 MiB
- * unless told otherwise (jute.maxbuffer); others read all that they are sent.
+ * Maximum size of the paths and data in an unpaginated response, which takes a few milliseconds to
+ * build. ZooKeeper's Java client accepts 1 MiB by default (jute.maxbuffer); other clients accept
+ * any size.
  */
 export const WHOLE_ANSWER_BYTES_MAX = 4 * 1024 * 1024;
-/** Of all names of one node's children: a frame of ZooKeeper's protocol ends at 2 GiB, a character has up to three bytes. */
+/**
+ * Maximum total size of the names of one node's children. A ZooKeeper frame is limited to 2 GiB,
+ * and a character takes up to three bytes.
+ */
 export const NAMES_BYTES_MAX = 512 * 1024 * 1024;
-/** Questions answered together: a few milliseconds of work. */
+/** Maximum number of point reads in one batch, which takes a few milliseconds to serve. */
 export const POINT_READS_MAX = 10_000;
-/** Names of services and instances are single path segments people type. */
+/**
+ * Maximum length of a service name or instance id. Each is a single path segment that users type.
+ */
 export const NAME_BYTES_MAX = 255;
-/** Access lists are read at every change of their node; ZooKeeper's own lists hold a handful. */
+/**
+ * Maximum number of entries in an ACL. The ACL is evaluated on every change to its node, and
+ * typical ZooKeeper ACLs have only a few entries.
+ */
 export const ACL_ENTRIES_MAX = 64;
-/** Identities of one request: certificate, token and a few digests. */
+/**
+ * Maximum number of identities per request: enough for a certificate, a token and a few digest
+ * logins.
+ */
 export const IDENTITIES_MAX = 16;
-/** Schemes, ids, addresses, and the who and why of an override. */
+/**
+ * Maximum length of short text fields: schemes, ids, addresses, and the actor and reason of an
+ * override.
+ */
 export const TEXT_BYTES_MAX = 1024;
 
-/** One entry's work at apply stays within SLICE_MS_MAX or close to it; larger subtrees go in pieces. */
+/**
+ * Maximum number of nodes in one recursive delete, which keeps its apply time near SLICE_MS_MAX.
+ * Larger subtrees are deleted in batches.
+ */
 export const DELETE_TREE_NODES_MAX = 10_000;
-/** Looked at in one piece, to count a subtree: ten milliseconds. */
+/** Maximum number of nodes visited synchronously to count a subtree (about 10 ms). */
 export const SUBTREE_WALK_NODES_MAX = 100_000;
-/** Looked at on every change below: a handful is what operators set. */
+/**
+ * Maximum number of quotas. A quota is checked on every change in its subtree, and operators
+ * usually set only a few.
+ */
 export const QUOTAS_MAX = 1_000;
-/** Environments, teams and tests under way: each costs a node, and a look where somebody asks for all of them. */
+/**
+ * Maximum number of namespaces (environments, teams, running tests). Each costs one node, plus a
+ * lookup in queries that span all namespaces.
+ */
 export const NAMESPACES_MAX = 1_000;
-/** Drained and taken off at once: more than any fleet that people look after. */
+/**
+ * Maximum number of operator overrides (drained or blocked instances). This exceeds any manually
+ * managed fleet.
+ */
 export const OVERRIDES_MAX = 10_000;
-/** Remembered of a service, for "why did it vanish?". */
+/** Number of departure records retained per service, to explain why an instance disappeared. */
 export const DEPARTURES_PER_SERVICE_MAX = 50;
-/** Of all services together, about 200 bytes each. */
+/** Maximum number of departure records across all services (about 200 bytes each). */
 export const DEPARTURES_MAX = 20_000;
-/** Roles, those who have some, and tokens: one for each program of a large company. */
+/**
+ * Maximum number of access rules (roles, role bindings and tokens): enough for one per application
+ * in a large company.
+ */
 export const RULES_MAX = 10_000;
-/** Grants of a role, and roles of somebody: more than anybody keeps in his head. */
+/**
+ * Maximum number of grants per role, and of roles per subject. Maintainable policies stay far below
+ * this.
+ */
 export const RULE_TEXTS_MAX = 256;
-/** Callers whose grants are known already: worked out anew after a change of the rules. */
+/**
+ * Maximum number of clients whose resolved grants are cached. The grants are recomputed after the
+ * access rules change.
+ */
 export const STANDINGS_MAX = 20_000;
-/** Operators' acts remembered; a year of a busy team. */
+/** Maximum number of audit log entries: about a year of operator actions for a busy team. */
 export const AUDIT_ENTRIES_MAX = 10_000;
-/** Of them, for acts about access and membership: no other act pushes out one of these. */
+/**
+ * Number of audit log entries reserved for access and membership changes. Other actions cannot
+ * evict these entries.
+ */
 export const AUDIT_ENTRIES_KEPT = 3_000;
 export const SETTINGS_FIELDS_MAX = 256;
-/** Settings as JSON: sent to every subscriber at every change. */
+/** Maximum JSON size of a service's settings, which are sent to every subscriber on each change. */
 export const SETTINGS_BYTES_MAX = 64 * 1024;
 
-// ---- The past of values ----
-/** A value that stood for so long was in use, whoever overwrites it. */
+// ---- Value history ----
+/**
+ * A value that was current for at least this long counts as having been in use, regardless of which
+ * client overwrites it.
+ */
 export const PAST_STOOD_MS = 10_000;
-/** Of one path: a month of a setting that people change every other day. */
+/**
+ * Maximum number of old values retained per path: about a month for a setting that changes every
+ * other day.
+ */
 export const PAST_VALUES_PER_PATH_MAX = 20;
-/** Of them, those that stood for less: what many write in turn must not push out what was in use… */
+/**
+ * Maximum number of short-lived old values per path, so that rapid writes by many clients cannot
+ * evict values that were in use.
+ */
 export const PAST_BRIEF_PER_PATH_MAX = 10;
-/** …and is not kept more often than these, each such time: a counter that many share costs next to nothing. */
+/**
+ * Rate limit window for recording short-lived values: at most VALUE_HISTORY_SHORT_LIVED_MAX per
+ * path in this time. A busy shared counter therefore costs almost nothing.
+ */
 export const PAST_BRIEF_MS = PAST_STOOD_MS;
-/** Of one path, with what each value takes beside its data: a quarter of the largest node. */
+/**
+ * Maximum size of the value history of one path, including per-value overhead: a quarter of the
+ * largest node.
+ */
 export const PAST_PATH_BYTES_MAX = 256 * 1024;
-/** Of all paths: as much as the events that members keep for watches. */
+/**
+ * Maximum size of the value history of all paths. It equals the size of the watch event history.
+ */
 export const PAST_BYTES_MAX = 64 * 1024 * 1024;
-/** That one change may leave: some ten milliseconds' work, where all of it takes the place of small ones. */
+/**
+ * Maximum bytes that one change may add to the value history. Evicting small entries to make room
+ * for that much takes about 10 ms.
+ */
 export const PAST_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
-/** What one of them takes in memory beside its row, and each path besides: measured. */
+/**
+ * Measured memory overhead of each value history entry beyond its row. The same amount is charged
+ * once more per path.
+ */
 export const PAST_VALUE_BYTES = 256;
-/** Of the name of whoever wrote a value: it stands at each node. */
+/** Maximum length of the actor name of a value. It is stored with every node. */
 export const AUTHOR_CHARACTERS_MAX = 128;
 
 // ---- Sessions ----
-/** Of the whole cluster, about two kilobytes each at every member: four times what three members were seen to carry. */
+/**
+ * Maximum number of sessions in the cluster. Each takes about 2 KB on every member. This is four
+ * times the load observed on a three-member cluster.
+ */
 export const SESSIONS_MAX = 200_000;
 export const SESSION_TIMEOUT_MS_MIN = 2_000;
 export const SESSION_TIMEOUT_MS_MAX = 600_000;
 export const SESSION_TIMEOUT_MS_DEFAULT = 10_000;
-/** What ZooKeeper grants its clients at most, unless told otherwise: they ask for more, and a dead server stays listed as long. */
+/**
+ * ZooKeeper's default maximum session timeout. ZooKeeper clients often request more, and a dead
+ * server stays listed for the whole timeout.
+ */
 export const ZOOKEEPER_SESSION_TIMEOUT_MS_MAX = 40_000;
 export const SESSION_GRACE_MS_MIN = 250;
-/** SDK default for registrations. */
+/** The SDK's default disconnect grace period for registrations. */
 export const SESSION_GRACE_MS_DEFAULT = 2_000;
-/** Unacknowledged requests of one session; beyond, new seqs are turned away. */
+/** Maximum number of unacknowledged requests per session. Further sequence numbers are rejected. */
 export const SESSION_WINDOW_SEQS_MAX = 1024;
-/** Stored outcomes of one session. */
+/** Maximum size of the results that one session stores for deduplicating retries. */
 export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
-/** A name, a host and a process id. */
+/** Maximum length of a session label: enough for a name, a host and a process id. */
 export const SESSION_LABEL_BYTES_MAX = 256;
 export const SESSION_SECRET_BYTES_MIN = 16;
 export const SESSION_SECRET_BYTES_MAX = 64;
 /** Assumed bound on the relative rate error of two monotonic clocks. */
 export const CLOCK_RATE_ERROR = 0.05;
-/** Past this age of the leader's confirmation streams turn STALE (contract 8). */
+/** Streams become STALE when the leader's last confirmation is older than this (contract 8). */
 export const CONFIRMATION_AGE_MS_MAX = 1_500;
 /**
- * A touch that no leader has confirmed by then is dropped: its client touches again. Longer than streams stay LIVE,
- * for members that are busy for seconds must not cost everybody's session; much shorter than sessions usually live.
+ * A session touch that no leader has confirmed within this time is dropped, and the client sends
+ * another. This is longer than streams stay LIVE, so that members that are busy for a few seconds
+ * do not expire all sessions, but much shorter than typical session timeouts.
  */
 export const TOUCH_AGE_MS_MAX = 4_000;
-/** Graces are cancelled when this share of the sessions with grace… (contract 6) */
+/**
+ * Grace periods are cancelled when at least this fraction of the sessions that have one disconnect
+ * within one grace period (contract 6).
+ */
 export const MASS_DISCONNECT_SHARE = 0.3;
-/** …and at least this many lose their connection within one grace. */
+/**
+ * Minimum number of sessions that must disconnect within one grace period to count as a mass
+ * disconnect.
+ */
 export const MASS_DISCONNECT_SESSIONS_MIN = 20;
-/** Suspects are served as a last resort when at least this many of one service timed out… */
+/**
+ * Suspects are served as a last resort when at least this many instances of one service time out
+ * within SUSPECT_BURST_WINDOW_MS.
+ */
 export const SUSPECT_BURST_MIN = 3;
-/** …within this window. Instances that are cut off together time out up to a heartbeat apart. */
+/**
+ * The window in which instance timeouts count as one burst. Instances that are partitioned together
+ * time out up to one heartbeat apart.
+ */
 export const SUSPECT_BURST_WINDOW_MS = 60_000;
 /** How long a suspect is remembered, unless its service sets `suspectTimeoutMs`. */
 export const SUSPECT_TIMEOUT_MS_DEFAULT = 300_000;
-/** The longest that a service may set. */
+/** The highest `suspectTimeoutMs` that a service may set. */
 export const SUSPECT_TIMEOUT_MS_MAX = 3_600_000;
-/** Suspects in the cluster. Further timeouts are believed at once. */
+/**
+ * Maximum number of suspects in the cluster. Beyond this, an instance that times out is removed
+ * immediately.
+ */
 export const SUSPECTS_MAX = 100_000;
-/** Their data: 100,000 instances of the usual size. */
+/** Maximum total data size of all suspects: 100,000 instances of typical size. */
 export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
-/** Sessions in one message of a report: well below PEER_FRAME_BYTES_MAX at 13 bytes each. */
+/**
+ * Maximum number of sessions in one session report message. At 13 bytes each, this stays well below
+ * PEER_FRAME_BYTES_MAX.
+ */
 export const SESSION_REPORT_ATTACHMENTS_MAX = 100_000;
-/** Expiries proposed per session tick, and as many ends for want of a right: bounded work, heartbeats unaffected. */
+/**
+ * Maximum number of session expiries proposed per session tick. The same limit applies to sessions
+ * closed for missing permissions. It bounds the work, so that heartbeats are not delayed.
+ */
 export const EXPIRIES_PER_TICK_MAX = 200;
 
-// ---- What the leader does by itself ----
-/** A container goes this long after its last child (ZooKeeper's interval of looking is the same). */
+// ---- Background tasks of the leader ----
+/**
+ * A container node is deleted this long after its last child. ZooKeeper's container check interval
+ * is the same.
+ */
 export const CONTAINER_IDLE_MS = 60_000;
-/** Reaps and ends of overrides proposed per session tick: bounded work. */
+/**
+ * Maximum number of node reaps and override expiries proposed per session tick, to bound the work.
+ */
 export const REAPS_PER_TICK_MAX = 200;
-/** Revisions between two comparisons of the members' digests. */
+/** Number of revisions between two comparisons of the members' state digests. */
 export const DIGEST_MARK_REVISIONS = 256;
-/** Time between two comparisons where fewer revisions came: a quiet cluster is compared too, once it has changed. */
+/**
+ * Time between two state digest comparisons at a low write rate, so that a quiet cluster is also
+ * checked after a change.
+ */
 export const DIGEST_MARK_MS = 5_000;
 
-/** Marks whose digests are remembered, of each member: what a slower one may still have to compare. */
+/**
+ * Number of recent state digests retained per member, because a slower member may still need to
+ * compare them.
+ */
 export const DIGEST_MARKS_KEPT = 8;
-/** Members that disagree wait so long for one that has not said yet, before nothing is served. */
+/**
+ * How long members with mismatching digests wait for a member that has not reported yet, before
+ * they stop serving.
+ */
 export const DIGEST_SPLIT_MS = 1_000;
-/** Between two marks that somebody's coming asks for: links that flap must not fill the log. */
+/**
+ * Minimum time between two digest markers triggered by a connecting peer, so that flapping links
+ * cannot fill the log.
+ */
 export const DIGEST_MARK_SOON_MS = 250;
-/** A member that was fenced starts again in place so often within the window; then its process ends. */
+/**
+ * Maximum number of in-process restarts of a fenced member within FENCINGS_WINDOW_MS. After that,
+ * the process exits.
+ */
 export const FENCINGS_MAX = 3;
 export const FENCINGS_WINDOW_MS = 600_000;
 
 // ---- A member ----
-/** Of a configuration file: many times what any needs, and soon read. */
+/**
+ * Maximum size of a configuration file. It is far more than any configuration needs, and still
+ * quick to read.
+ */
 export const CONFIG_BYTES_MAX = 64 * 1024;
-/** Requests accepted from clients and not yet applied, bytes: past it OVERLOADED. */
+/**
+ * Maximum bytes of client requests that are accepted but not yet applied. Beyond this, requests are
+ * rejected with OVERLOADED.
+ */
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 export const PENDING_REQUESTS_MAX = 200_000;
-/** What one of them takes beside its body, about. */
+/** Approximate memory overhead of a pending request in addition to its body. */
 export const PENDING_REQUEST_BYTES = 512;
 /**
- * Of changes on their way to the leader: a few milliseconds of a disk, and two of the largest. What comes meanwhile waits in the lane of
- * its holder.
+ * Maximum bytes of writes in flight to the leader: a few milliseconds of disk time, or two
+ * maximum-size writes. Further writes wait in their client's fair queue.
  */
 export const ENTRANCE_BYTES_MAX = 2 * 1024 * 1024;
-/** Of them, those of one holder, or one change: others wait for all of it on every disk, and a whole megabyte takes some tens of milliseconds. */
+/**
+ * Maximum in-flight write bytes per quota key; one larger write is allowed. Other clients wait
+ * while every disk writes these bytes, and a full megabyte takes tens of milliseconds.
+ */
 export const HOLDER_ENTRANCE_BYTES_MAX = 512 * 1024;
-/** That a lane lets pass when it is its turn, or one change. */
+/**
+ * Bytes that one fair queue may release per round-robin turn. It always releases at least one
+ * write.
+ */
 export const LANE_TURN_BYTES = 64 * 1024;
-/** Clients connected to one member, unless told otherwise: at some ten kilobytes each, a few hundred megabytes. */
+/**
+ * Default maximum number of client connections per member. At about 10 KB each, they take a few
+ * hundred megabytes.
+ */
 export const CONNECTIONS_MAX = 20_000;
-/** Calls open at one member, over all connections, at some two kilobytes each. */
+/** Maximum number of open calls per member across all connections (about 2 KB each). */
 export const CALLS_MAX = 250_000;
-/** Of answers and events that clients have not taken yet, over all connections: sixty that are full. */
+/**
+ * Maximum bytes of responses and events buffered for clients across all connections: about sixty
+ * full send buffers.
+ */
 export const UNREAD_BYTES_MAX = 256 * 1024 * 1024;
-/** Taken between two looks at a connection by a client that reads: less would be answers to pings. */
+/**
+ * Minimum bytes that a client must read between two slow client checks to count as reading. Less
+ * could be just ping replies.
+ */
 export const READ_BYTES_MIN = 16 * 1024;
-/** Instances that a scrape looks at in one piece: a few milliseconds. */
+/**
+ * Maximum number of instances that a metrics scrape counts without yielding (a few milliseconds).
+ */
 export const INSTANCES_COUNTED_AT_ONCE_MAX = 250;
-/** Scrapers and probes, each with a connection or two; half of DESCRIPTORS_RESERVED. */
+/**
+ * Maximum number of HTTP connections for metrics scrapers and probes, which need one or two each.
+ * Half of DESCRIPTORS_RESERVED.
+ */
 export const HTTP_CONNECTIONS_MAX = 256;
 /**
- * At the peer port, which is open to whoever reaches it: members need a few each. A quarter of DESCRIPTORS_RESERVED, and
- * time enough for one that comes among a thousand strangers a second to say who it is.
+ * Maximum number of connections on the peer port, which any host can connect to. Each member needs
+ * a few. This is a quarter of DESCRIPTORS_RESERVED, and gives a real member time to authenticate
+ * amid a thousand unauthenticated connections per second.
  */
 export const PEER_CONNECTIONS_MAX = 128;
-/** Of a join secret: what nobody guesses who was dialed by a member once, and saw its proof. */
+/**
+ * Minimum length of a join secret. It must resist brute force by an attacker who has captured a
+ * member's authentication handshake.
+ */
 export const JOIN_SECRET_BYTES_MIN = 16;
 export const JOIN_SECRET_BYTES_MAX = 1024;
-/** For one that connects to prove that it is a member, TLS included: some round trips, on a busy machine. */
+/**
+ * Timeout for a connecting peer to authenticate as a member, including TLS: several round trips on
+ * a busy machine.
+ */
 export const PEER_PROOF_MS_MAX = 5_000;
-/** Open on one of them: a link, a transfer and a meeting have a connection of their own. */
+/**
+ * Maximum number of open streams per peer connection. Peer links, state transfers and bootstrap
+ * each use their own connection.
+ */
 export const PEER_STREAMS_MAX = 8;
-/** Of a call there: a founder's question names all of them. Answers are longer, and only members give any. */
+/**
+ * Maximum size of an RPC request on the peer port. A bootstrap request lists all initial members.
+ * Responses may be larger, but only members send them.
+ */
 export const PEER_QUESTION_BYTES_MAX = 64 * 1024;
-/** Open files that clients must leave: peers, log, state, metrics; half of them where few are allowed. */
+/**
+ * File descriptors that client connections may not use, reserved for peers, the log, the state and
+ * metrics. If the descriptor limit is low, half of it is reserved.
+ */
 export const DESCRIPTORS_RESERVED = 512;
 /**
- * Connections that the system completes before a busy member comes to take them. When a member dies, thousands of
- * clients come within a second; whoever finds no room there tries again a second later, then three, then seven. The
- * system may allow fewer (Linux: net.core.somaxconn).
+ * The TCP listen backlog. When a member dies, thousands of clients reconnect within a second, and a
+ * client that finds the backlog full retries only after one, three and seven seconds. The operating
+ * system may cap the value (Linux: net.core.somaxconn).
  */
 export const CONNECTIONS_WAITING_MAX = 4_096;
-/** Past the limit: so many are told why at once, the others are dropped. */
+/**
+ * Maximum number of over-limit connections that are being sent an error at the same time. Further
+ * connections are dropped without a response.
+ */
 export const CONNECTIONS_REFUSED_AT_ONCE_MAX = 64;
-/** Requests open on one attachment. */
+/** Maximum number of in-flight requests on one session attachment. */
 export const ATTACHMENT_REQUESTS_MAX = 20_000;
-/** Frames and operations taken from a stream while its client reads nothing: some megabytes of refusals. */
+/**
+ * Maximum number of frames and operations accepted from a stream whose client reads no responses.
+ * It bounds the buffered rejections to a few megabytes.
+ */
 export const UNREAD_OPERATIONS_MAX = 2 * ATTACHMENT_REQUESTS_MAX;
-/** A message of a ZooKeeper client: its own default (jute.maxbuffer). */
+/**
+ * Maximum size of a message from a ZooKeeper client. This is ZooKeeper's default (jute.maxbuffer).
+ */
 export const ZOOKEEPER_FRAME_BYTES_MAX = 1024 * 1024 - 1;
-/** Requests taken from a ZooKeeper connection and not answered; then it is not read. ZooKeeper's own bound. */
+/**
+ * Maximum number of outstanding requests per ZooKeeper connection, as in ZooKeeper. At the limit,
+ * the member stops reading the socket.
+ */
 export const ZOOKEEPER_REQUESTS_MAX = 1000;
-/** The same in bytes: some of the largest that there are. */
+/** Maximum bytes of outstanding requests per ZooKeeper connection: a few maximum-size requests. */
 export const ZOOKEEPER_REQUESTS_BYTES_MAX = 4 * 1024 * 1024;
-/** Bytes handed to a connection and not yet written; past it its watches wait on the history. */
+/**
+ * Send buffer limit per attachment. Above it, the attachment's watches pause and later catch up
+ * from the event history.
+ */
 export const ATTACHMENT_UNSENT_BYTES_MAX = 256 * 1024;
 /**
- * The same over all calls of a connection, which may be ten thousand: sixteen of them that are full. Past it streams wait,
- * past twice as much unary reads, past three times all that is asked.
+ * Send buffer limit across all calls of a connection, which may have ten thousand: sixteen full
+ * attachments. Backpressure applies to streams above this limit, to unary reads above twice the
+ * limit, and to all requests above three times the limit.
  */
 export const CONNECTION_UNSENT_BYTES_MAX = 16 * ATTACHMENT_UNSENT_BYTES_MAX;
 export const RETRY_AFTER_MS = 250;
-/** A change of this size that the rules refuse goes into the log without its body; smaller ones cost less there than two entries. */
+/**
+ * A write of at least this size that the access rules deny is logged without its body. For smaller
+ * writes, the body costs less than a second log entry.
+ */
 export const REFUSED_BYTES_MIN = 1024;
-/** Callers over one connection whose unary calls keep an attachment while none is open: a gateway's, at two kilobytes each. */
+/**
+ * Maximum number of principals per connection whose attachment is cached between unary calls (2 KB
+ * each). A gateway multiplexes many principals.
+ */
 export const CALLERS_PER_CONNECTION_MAX = 64;
-/** Instances that wait for slow subscribers, of all of them together: some 200 bytes each. */
+/**
+ * Maximum number of instance updates buffered for all slow subscribers together (about 200 bytes
+ * each).
+ */
 export const SUBSCRIPTIONS_WAITING_MAX = 1_000_000;
-/** Between saying that it drains and leaving, a server waits so long at least: callers with streams have heard of it long before. */
+/**
+ * Minimum time that a server waits between announcing that it is draining and deregistering.
+ * Streaming callers are notified well within this time.
+ */
 export const DRAIN_WAIT_MS_MIN = 250;
 /**
- * Clients of Eureka ask every 10 s where they are set as its document says, and Spring's balancer keeps what it heard for 5 s more. The
- * rest is for the answers to come.
+ * The time until Eureka clients see a change. With the documented settings they poll every 10 s,
+ * and Spring's load balancer caches the result for another 5 s. The remainder allows for response
+ * latency.
  */
 export const EUREKA_HEARS_MS = 17_000;
-/** Who is told later than this cannot hold up every rolling deploy. */
+/** Maximum drain wait, so that a very slow poller cannot delay every rolling deploy. */
 export const DRAIN_WAIT_MS_MAX = 20_000;
-/** A reader who has not come back for so long asks no more, and what was kept ready for him goes. */
+/**
+ * A polling client that has not returned within this time counts as gone, and the data cached for
+ * it is released.
+ */
 export const SLOW_READERS_WITHIN_MS = 120_000;
-/** Services that a member names to the others for that, twice a second. */
+/**
+ * Maximum number of polled services whose propagation delay a member reports to its peers, twice a
+ * second.
+ */
 export const SLOW_READERS_TOLD_MAX = 64;
-/** Readers of one set whose last question is remembered, each by his address: the slowest of them says how long a server drains. */
+/**
+ * Maximum number of polling clients tracked per service, by address. The slowest one determines how
+ * long a server drains.
+ */
 export const ROLL_POLLERS_MAX = 1_000;
-/** Changes of a service that such a reader may have missed and still be told one by one. */
+/**
+ * Maximum number of changes retained per cached service, so that a polling client can receive the
+ * ones it missed incrementally.
+ */
 export const ROLL_CHANGES_KEPT_MAX = 256;
-/** Instances of such a set that are read in one piece: some milliseconds. */
+/**
+ * Maximum number of instances loaded into the catalog cache without yielding (a few milliseconds).
+ */
 export const ROLL_READ_AT_ONCE_MAX = 500;
-/** Instances in all such sets together: a kilobyte each, decoded. */
+/**
+ * Maximum number of instances in the catalog cache across all services (about 1 KB each when
+ * decoded).
+ */
 export const ROLL_SETS_INSTANCES_MAX = 100_000;
-/** Such sets that are empty and unused, as for names that do not exist: ten kilobytes each. */
+/**
+ * Maximum number of empty, unused services in the catalog cache, as created by queries for unknown
+ * names (about 10 KB each).
+ */
 export const ROLL_EMPTY_SETS_MAX = 256;
-/** What a server says of itself over HTTP: tags and ports of an instance take a few kilobytes. */
+/**
+ * Maximum size of an HTTP registration body. The tags and ports of an instance take a few
+ * kilobytes.
+ */
 export const HTTP_BODY_BYTES_MAX = 64 * 1024;
-/** Of all bodies over HTTP that are still coming: sixty of the largest values. Small ones find room beside them. */
+/**
+ * Maximum total size of HTTP request bodies that are still being received: about sixty maximum-size
+ * values. Small bodies are still admitted beyond it.
+ */
 export const HTTP_BODIES_BYTES_MAX = 64 * 1024 * 1024;
-/** Objects and lists within each other in such a body: no message has more than four. */
+/**
+ * Maximum nesting depth of objects and arrays in an HTTP request body. No API message is deeper
+ * than four levels.
+ */
 export const HTTP_BODY_DEPTH_MAX = 16;
-/** Services and rows that the page is shown at once: nobody reads more, and a browser draws them in some milliseconds. */
+/**
+ * Maximum number of services or rows that the web UI displays at once. Users do not read more, and
+ * a browser renders this many in milliseconds.
+ */
 export const PAGE_ROWS_MAX = 200;
-/** Of each kind of thing that a search over everything finds: who sees more types another letter. */
+/** Maximum search results per category in the web UI. Users refine the query to see others. */
 export const PAGE_FOUND_MAX = 20;
-/** Of a value that the page shows as text; a longer one is read by itself. */
+/**
+ * Maximum size of a value that the web UI displays inline as text. A larger value is fetched
+ * separately.
+ */
 export const PAGE_VALUE_BYTES_MAX = 64 * 1024;
-/** Of values that the page exports or imports as one file: a browser holds them several times over. More goes by the command line. */
+/**
+ * Maximum size of an export or import file in the web UI, because the browser holds several copies
+ * in memory. Use the CLI for more.
+ */
 export const PAGE_FILE_BYTES_MAX = 64 * 1024 * 1024;
-/** Values that a search on the page looks at: some fifty milliseconds of work, in pages. */
+/** Maximum number of nodes that a web UI search scans: about 50 ms of work, done page by page. */
 export const PAGE_WALK_MAX = 50_000;
-/** Between two makings of a view: nobody reads faster. */
+/** Minimum interval between two rebuilds of a web UI view. Users cannot read faster updates. */
 export const PAGE_PAUSE_MS = 500;
-/** Of a processor, for all makings together: the page must not harm what it shows. */
+/**
+ * Maximum fraction of one CPU spent on building all web UI views, so that the UI cannot degrade the
+ * member that it monitors.
+ */
 export const PAGE_SHARE_MAX = 0.03;
-/** A view is remembered so long after somebody has looked, for whoever comes back. */
+/** How long a web UI view stays cached after its last use, in case the user returns. */
 export const PAGE_LINGER_MS = 10_000;
-/** Views that differ, by what is asked for and by who may see what: each is up to a few hundred kilobytes. */
+/**
+ * Maximum number of cached web UI views. Views differ by query and by the viewer's permissions, and
+ * each takes up to a few hundred kilobytes.
+ */
 export const PAGE_MAKINGS_MAX = 200;
-/** Answers that a member remembers for the page, for each who looks: of members, calls and a few services. */
+/**
+ * Maximum number of API responses (members, call statistics and a few services) that a member
+ * caches per web UI viewer.
+ */
 export const PAGE_ANSWERS_MAX = 100;
-/** Questions that an address may ask over DNS in a second: ten times what a busy proxy asks. */
+/** DNS rate limit per source address, in queries per second: ten times the rate of a busy proxy. */
 export const DNS_QUESTIONS_PER_SECOND_MAX = 5_000;
-/** Strangers who are told in a second that they are refused: whoever borrows addresses reaches nobody with more. */
+/**
+ * Maximum number of REFUSED responses per second to unauthorized DNS clients. It limits reflection
+ * attacks with spoofed source addresses.
+ */
 export const DNS_REFUSALS_PER_SECOND_MAX = 1_000;
-/** Questions over DNS that wait while a member that has just started learns of the services, and for how long: askers try again after a second. */
+/**
+ * Maximum number of DNS queries that wait while a newly started member loads the catalog. They wait
+ * at most DNS_WAIT_MS_MAX, because resolvers retry after a second.
+ */
 export const DNS_WAITING_MAX = 1_000;
 export const DNS_WAIT_MS_MAX = 900;
-/** Replies kept of a service as it stands: each name, type and size that is asked for has one, of 64 KiB at most. */
+/**
+ * Maximum number of cached DNS replies for the current state of a service: one per queried name,
+ * type and size, each up to 64 KiB.
+ */
 export const DNS_REPLIES_KEPT_MAX = 64;
-/** An asker over TCP who says nothing for so long asks nothing more: proxies keep one connection and ask each second. */
+/**
+ * Idle timeout for DNS connections over TCP. Proxies keep one connection open and query every
+ * second.
+ */
 export const DNS_IDLE_MS_MAX = 120_000;
-/** A question over HTTP waits for a change for so long at most: proxies give up after a minute, unless told otherwise. */
+/** Maximum wait time of an HTTP long poll. Note that proxies time out after a minute by default. */
 export const HTTP_WAIT_MS_MAX = 600_000;
-/** Event streams and long polls over HTTP at one member, at some ten kilobytes each. */
+/** Maximum number of HTTP event streams and long polls per member (about 10 KB each). */
 export const HTTP_WAITING_MAX = 5_000;
-/** Requests that a connection sends before it has the answer to the one under way: some kilobytes each. Few clients send any. */
+/**
+ * Maximum number of pipelined requests per HTTP connection (a few kilobytes each). Few clients use
+ * pipelining.
+ */
 export const HTTP_REQUESTS_AHEAD_MAX = 32;
 /**
- * Requests that a connection has open over HTTP/2, with streams of events and long polls among them: what every client expects at least.
- * Whoever needs more opens another connection.
+ * Maximum number of concurrent streams per HTTP/2 connection, including event streams and long
+ * polls. This is the minimum that clients expect; a client that needs more opens another
+ * connection.
  */
 export const HTTP_STREAMS_MAX = 100;
-/** Of answers that such a connection has not taken, and of what HTTP/2 keeps for it: a few of the longest lists. It gets no more beside. */
+/**
+ * Memory limit per HTTP/2 connection, for unread responses and session state: a few of the largest
+ * lists. Above it, the connection gets no further responses.
+ */
 export const HTTP_STREAMS_MEGABYTES_MAX = 32;
-/** For a request to come whole, with its body. */
+/** Timeout for receiving a complete HTTP request, including its body. */
 export const HTTP_REQUEST_MS_MAX = 30_000;
-/** Who neither says nor takes anything for so long, where something is under way, is cut off: he may come again. */
+/**
+ * An HTTP client that neither sends nor reads for this long during a request is disconnected. It
+ * may reconnect.
+ */
 export const HTTP_UNREAD_MS_MAX = 30_000;
-/** Guests' connections without a request: their programs keep them for a minute and a half, and take them to be open. */
+/**
+ * Idle timeout for connections to the Consul and Eureka compatibility APIs. Their clients pool idle
+ * connections for 90 s and assume that they are still open.
+ */
 export const HTTP_GUEST_IDLE_MS_MAX = 120_000;
-/** Sessions of the web UI at one member, each at most 4 KiB: more than a cluster has operators. */
+/**
+ * Maximum number of web UI sessions per member (at most 4 KiB each). This exceeds the number of
+ * operators of any cluster.
+ */
 export const UI_SESSIONS_MAX = 1_000;
 /** A session of the web UI expires after this long without a request or an open stream. */
 export const UI_SESSION_IDLE_MS_MAX = 30 * 60_000;
 /** A session of the web UI expires this long after sign-in, whatever its use: one shift. */
 export const UI_SESSION_MS_MAX = 8 * 3_600_000;
-/** Registrations by Consul's API that a member remembers, some hundred bytes each: more than machines have services. */
+/**
+ * Maximum number of Consul API registrations that a member tracks (a few hundred bytes each). This
+ * exceeds the number of services on any machine.
+ */
 export const CONSUL_REGISTERED_MAX = 10_000;
-/** Servers that a member looks after at once, a connection or two each: those that do not answer must not keep it from the others. */
+/**
+ * Maximum number of concurrent Consul health checks per member, each with one or two connections.
+ * It is high so that unresponsive servers cannot starve the other checks.
+ */
 export const CONSUL_CHECKS_AT_ONCE_MAX = 500;
-/** Whoever wants to be asked more often is asked so often: a check costs more than the heartbeat that it stands for. */
+/**
+ * Minimum Consul check interval; shorter intervals are raised to it. A check costs more than the
+ * heartbeat that it replaces.
+ */
 export const CONSUL_CHECK_EVERY_MS_MIN = 1_000;
-/** So that three checks fit into the longest session. */
+/**
+ * Maximum Consul check interval, chosen so that three checks fit into the longest session timeout.
+ */
 export const CONSUL_CHECK_EVERY_MS_MAX = 180_000;
-/** As Consul has it, and no check takes longer. */
+/** Timeout of a Consul health check. It matches Consul's default and is also the upper limit. */
 export const CONSUL_CHECK_WITHIN_MS_MAX = 10_000;
-/** Of one service. */
+/** Maximum number of Consul health check probes per service. */
 export const CONSUL_PROBES_MAX = 4;
-/** Another member takes over when the one that looked after a server has died; all of them may be restarted one after the other. */
+/**
+ * Minimum TTL of a Consul registration that members health-check. It leaves time for another member
+ * to take over when the checking member dies, even during a rolling restart.
+ */
 export const CONSUL_EXAMINED_TTL_MS_MIN = 60_000;
-/** Who hold a semaphore at once. Whoever waits reads the line of all of them: some hundred kilobytes. */
+/**
+ * Maximum number of concurrent holders of a semaphore. Each waiter reads the queue of all holders,
+ * which can take a few hundred kilobytes.
+ */
 export const SEMAPHORE_LIMIT_MAX = 1_000;
-/** An answer to a guest that is shorter fits into a packet, and packing it would save nothing. */
+/**
+ * Minimum size at which a compatibility API response is compressed. A smaller response fits into
+ * one packet, so compression would save nothing.
+ */
 export const HTTP_PACKED_BYTES_MIN = 1_400;
-/** An answer over HTTP that is longer waits until the member has done what else there is: each takes it some milliseconds. */
+/**
+ * Larger HTTP responses are deferred until the member has handled other pending work, because each
+ * takes a few milliseconds to send.
+ */
 export const HTTP_ANSWER_AT_ONCE_BYTES_MAX = 256 * 1024;
-/** Instances written as JSON in one piece: some fifty kilobytes, in less than a millisecond. */
+/**
+ * Maximum number of instances serialized to JSON without yielding: about 50 KB, in under a
+ * millisecond.
+ */
 export const HTTP_INSTANCES_AT_ONCE_MAX = 100;
-/** Blocking queries that are resumed or answered in one turn of the event loop. */
+/** Maximum number of blocking queries resumed or completed in one event loop iteration. */
 export const HTTP_RESPONSES_AT_ONCE_MAX = 16;
-/** Encoded responses that are cached for one revision of a list, one for each filter. */
+/**
+ * Maximum number of encoded responses cached for one revision of an instance list, one per filter.
+ */
 export const HTTP_CACHED_BODIES_MAX = 64;
-/** Their total size, as a multiple of the largest. */
+/** Maximum total size of the cached responses for one list, as a multiple of the largest one. */
 export const HTTP_CACHED_BODIES_SIZE_FACTOR = 8;
-/** Snapshots of services under way at once: each takes a millisecond of a turn. */
+/**
+ * Maximum number of service snapshots being sent concurrently. Each takes about a millisecond per
+ * event loop iteration.
+ */
 export const SNAPSHOTS_AT_ONCE_MAX = 8;
-/** Instances kept encoded for subscribers that begin: some fifty thousand. */
+/** Size of the cache of encoded instances for new subscribers (about 50,000 instances). */
 export const INSTANCE_BYTES_KEPT_MAX = 32 * 1024 * 1024;
-/** Data of the instances in one message of a snapshot: well inside SLICE_MS_MAX. */
+/**
+ * Maximum instance data in one message of a snapshot, so that encoding it stays well within
+ * SLICE_MS_MAX.
+ */
 export const ROLL_PART_BYTES_MAX = 128 * 1024;
-/** Events kept for watches that resume or lag. */
+/** Maximum number of events retained for watches that resume or lag behind. */
 export const HISTORY_EVENTS_MAX = 100_000;
 export const HISTORY_BYTES_MAX = 64 * 1024 * 1024;
-/** Replay that a start has to do, up to a second of it; a checkpoint is taken when any is reached. */
+/**
+ * A checkpoint is taken after this many entries, or when the byte or time threshold is reached.
+ * This bounds log replay at startup to about a second.
+ */
 export const CHECKPOINT_ENTRIES = 256 * 1024;
-/** Of log. */
+/** A checkpoint is taken after this many bytes of log. */
 export const CHECKPOINT_BYTES = 16 * 1024 * 1024;
 export const CHECKPOINT_INTERVAL_MS = 5_000;
 /**
- * Of log, written last and kept at least, for members that were away, in memory too: seconds of the fastest writes, hours
- * of quiet ones. Who misses more is given the state.
+ * Minimum bytes of recent log retained on disk and in memory for lagging members: seconds at peak
+ * write rate, hours when quiet. A member that is further behind receives a snapshot.
  */
 export const LOG_KEPT_BYTES = 8 * 1024 * 1024;
-/** Less than the log between two checkpoints and a fetched state may take: worth a warning. */
+/**
+ * Free disk space below which a member warns. With less, the log between two checkpoints plus a
+ * fetched snapshot may not fit.
+ */
 export const DISK_FREE_BYTES_LOW = 256 * 1024 * 1024;
-/** Acknowledged into a log that was removed by hand: so long at most. */
+/**
+ * How often a member checks that its log still exists on disk. This bounds how long it acknowledges
+ * writes to a manually deleted log.
+ */
 export const LOG_PLACE_CHECK_MS = 1_000;
-/** Bytes of rows encoded in one slice of a checkpoint: well inside SLICE_MS_MAX. */
+/**
+ * Maximum bytes of rows encoded in one slice of a checkpoint, so that a slice stays well within
+ * SLICE_MS_MAX.
+ */
 export const CHECKPOINT_SLICE_BYTES_MAX = 1024 * 1024;
-/** A fetch of a checkpoint that was interrupted can go on for so long. */
+/** How long a checkpoint is retained so that an interrupted fetch can resume. */
 export const CHECKPOINT_HELD_MS = 60_000;
-/** Log kept for members that fetch a checkpoint; past it they have to start over with a newer one. */
+/**
+ * Maximum log retained for members that are fetching a checkpoint. Beyond this, they must start
+ * over with a newer checkpoint.
+ */
 export const CHECKPOINT_HELD_LOG_BYTES_MAX = 1024 * 1024 * 1024;
-/** Synchronous work in one piece. */
+/** Maximum time that synchronous work may run before yielding to the event loop. */
 export const SLICE_MS_MAX = 10;
 /**
- * Of one kind of work for clients in a turn of the event loop, while there is more of it: whoever comes meanwhile waits for several
- * turns, and one costs a member a tenth of a millisecond besides.
+ * Time budget per event loop iteration for each kind of queued client work. A new request waits for
+ * several iterations, and each iteration adds about 0.1 ms of overhead.
  */
 export const CLIENTS_TURN_MS_MAX = 2;
 export const REQUEST_TIMEOUT_MS_DEFAULT = 5_000;
 export const REQUEST_TIMEOUT_MS_MAX = 600_000;
 
-/** Joins and departures in the mass that a member remembers, about a kilobyte each: hours of a restless cluster. */
+/**
+ * Maximum number of bulk change events that a member retains (about 1 KB each): hours of activity
+ * in a busy cluster.
+ */
 export const TIMELINE_CROWDS_MAX = 1_000;
-/** Instances that left, of which it remembers with whom, about a hundred bytes each; the last half as many in any case. */
+/**
+ * Maximum number of departed instances whose bulk change event a member tracks (about 100 bytes
+ * each). At least the most recent half of this number is always retained.
+ */
 export const TIMELINE_LEAVERS_MAX = 50_000;
-/** Departures that it takes from the record when it starts, or gets its state as a whole: a few milliseconds' work. */
+/**
+ * Maximum number of departure records replayed into the recent events at startup or after a
+ * snapshot is installed (a few milliseconds of work).
+ */
 export const TIMELINE_RECALLED_MAX = 2_000;
-/** Changes of leader that it remembers. */
+/** Maximum number of leader change events that a member retains. */
 export const TIMELINE_LEADERS_MAX = 200;
-/** Of instances that came or went together, so many are looked at, then a sample: some microseconds each. */
+/**
+ * Maximum number of instances of a bulk change that are inspected individually (a few microseconds
+ * each). Further instances are sampled.
+ */
 export const CROWD_SAMPLE_MAX = 1_000;
-/** Instances whose JSON is larger are not read for what they share: parsing it holds up every member. */
+/**
+ * Instances with larger JSON data are not inspected for common attributes, because parsing them
+ * would block every member.
+ */
 export const TRAITS_DATA_BYTES_MAX = 16 * 1024;
-/** Of a zone, a host or a version: longer ones are no names, and a thousand events keep some of each. */
+/**
+ * Maximum length of a zone, host or version in a bulk change event. Real names are shorter, and
+ * each of a thousand events retains several.
+ */
 export const TRAIT_CHARACTERS_MAX = 128;
-/** Values told apart of what they may have in common: a few hosts or services at fault, not a whole fleet. */
+/**
+ * Maximum number of distinct values tracked per common attribute: enough to identify a few faulty
+ * hosts or services, not a whole fleet.
+ */
 export const TRAIT_VALUES_MAX = 32;
 
-/** Warnings and errors of its log that a member remembers: hours, unless something repeats itself. */
+/**
+ * Maximum number of recent warnings and errors that a member keeps in memory. This covers hours
+ * unless a message repeats.
+ */
 export const LOG_LINES_KEPT_MAX = 500;
-/** Of one of them. Stacks are longer, and stand in the log itself. */
+/**
+ * Maximum length of a buffered log line. Stack traces are longer and appear only in the log itself.
+ */
 export const LOG_LINE_CHARACTERS_MAX = 500;
-/** Requests that take this long may be kept for whoever asks what was slow; a healthy member answers in a tenth of it. */
+/**
+ * Requests that take at least this long are candidates for the slow request log. A healthy member
+ * responds in a tenth of this time.
+ */
 export const SLOW_REQUEST_MS = 20;
-/** Kept of each minute of an hour. */
+/** Number of slow requests retained for each minute of the last hour. */
 export const SLOW_REQUESTS_A_MINUTE = 5;
-/** Shown of the largest nodes. */
+/** Maximum number of nodes in the report of the largest nodes. */
 export const LARGEST_NODES_MAX = 100;
 
-// ---- How calls go ----
-/** Callers say so this often: a graph by the minute, and little to say. */
+// ---- Call statistics ----
+/**
+ * The interval at which callers report call statistics. It is enough for per-minute graphs and
+ * keeps the traffic low.
+ */
 export const CALL_REPORT_MS = 10_000;
-/** A caller whom the new version of a split service fails does not wait for that: a rollout is to return within seconds. */
+/**
+ * The shorter report delay that a caller uses when calls to the new version of a split service
+ * fail, so that a rollout can be rolled back within seconds.
+ */
 export const CALL_REPORT_SOON_MS = 1_000;
-/** So often in a row; in the long run once as often as the others: callers by the thousand may see the same version fail. */
+/**
+ * Burst limit for early call reports. Their sustained rate is that of regular reports, because
+ * thousands of callers may see the same version fail.
+ */
 export const CALL_REPORTS_SOON_MAX = 8;
-/** In one report; all beyond is summed by service. Ten thousand callers send a member a megabyte a second so, if all have so much to say. */
+/**
+ * Maximum number of rows in one call report; further instances are summed per service. With full
+ * reports, 10,000 callers send a member about 1 MB/s.
+ */
 export const CALL_REPORT_ROWS_MAX = 200;
 export const CALL_REPORT_BYTES_MAX = 8 * 1024;
-/** More than anybody makes while no member can be reached. */
+/**
+ * Sanity limit on the call count in one report. No caller accumulates this many, even while all
+ * members are unreachable.
+ */
 export const CALLS_PER_REPORT_MAX = 1_000_000_000;
-/** What a member keeps, in minutes: "how was it an hour ago" by service, "which one is it" by instance. */
+/**
+ * Retention of per-service call statistics in minutes, enough to look back an hour. Per-instance
+ * statistics are retained for CALLS_INSTANCE_MINUTES, enough to find a faulty instance.
+ */
 export const CALLS_MINUTES = 60;
 export const CALLS_INSTANCE_MINUTES = 15;
-/** Of all that: a quarter of an hour of five thousand instances. The oldest goes first. */
+/**
+ * Memory limit for all call statistics: 15 minutes of 5,000 instances. The oldest data is evicted
+ * first.
+ */
 export const CALLS_BYTES_MAX = 32 * 1024 * 1024;
-/** Of one minute, shared by those who report: what comes last is called least. */
+/**
+ * Memory limit for one minute of call statistics, shared among all reporters. The rows that arrive
+ * last, and are dropped, belong to the least-called instances.
+ */
 export const CALLS_MINUTE_BYTES_MAX = CALLS_BYTES_MAX / 4;
 /**
  * Identities whose reports on a split service a member keeps for each step, at up to 3 KiB each.
  * Reports of further identities do not count towards the split.
  */
 export const SPLIT_REPORTERS_MAX = 256;
-/** Shown of services or instances: a page. */
+/** Maximum number of services or instances in a call statistics response: one page. */
 export const CALLS_ROWS_MAX = PAGE_NODES_MAX;
-/** Services whose call counts a member sends in each status message: about 5 KiB. */
+/**
+ * Maximum number of services whose call counts a member includes in each status message (about 5
+ * KiB).
+ */
 export const CALL_COUNTS_SHARED_MAX = 256;
 
 // ---- Messages ----
-/** A client's request on the wire. */
+/** Maximum encoded size of a client request. */
 export const REQUEST_BYTES_MAX = 1536 * 1024;
-/** Of requests that have not come whole, over all calls of one connection: forty of the largest at once. */
+/**
+ * Maximum bytes of partially received requests across all calls of one connection: about forty
+ * maximum-size requests.
+ */
 export const UNFINISHED_REQUESTS_BYTES_MAX = 64 * 1024 * 1024;
-/** A frame between members: heartbeats never queue behind more. */
+/** Maximum size of a frame between members. A heartbeat never waits behind more data than this. */
 export const PEER_FRAME_BYTES_MAX = 4 * 1024 * 1024;
-/** Appends and forwards are cut into pieces of this size: one is written while the next is prepared. */
+/**
+ * Appends and forwarded writes are split into chunks of this size, so that one chunk is written
+ * while the next is prepared.
+ */
 export const PEER_CHUNK_BYTES = 32 * 1024;
-/** Appends and forwards waiting for one peer; Raft's window of unanswered appends stays well below. */
+/**
+ * Maximum bytes of appends and forwarded writes queued for one peer. Raft's in-flight append window
+ * stays well below this.
+ */
 export const PEER_BULK_QUEUE_BYTES_MAX = 32 * 1024 * 1024;
-/** Votes, heartbeats and answers waiting for one peer: many seconds of them. */
+/** Maximum bytes of votes, heartbeats and responses queued for one peer: many seconds' worth. */
 export const PEER_URGENT_QUEUE_BYTES_MAX = 1024 * 1024;
-/** Bytes of one direction in the network: a ping passes them within its timeout at 2 Mbit/s. */
+/**
+ * Flow control window of a peer link in each direction. At 2 Mbit/s, a ping behind a full window
+ * still arrives within its timeout.
+ */
 export const PEER_WINDOW_BYTES = 256 * 1024;
-/** After each so many a member says how much it has read: a quarter of the window, so that the other side need not stop. */
+/**
+ * A member sends a flow control update after reading this many bytes. It is a quarter of the
+ * window, so that the sender does not stall.
+ */
 export const PEER_TAKEN_BYTES = 64 * 1024;
-/** Addresses of one DNS name that are asked at once: one answer is enough, for each member knows the cluster. */
+/**
+ * Maximum number of addresses of one DNS name that are contacted concurrently. One response
+ * suffices, because every member knows the whole cluster.
+ */
 export const NAME_ADDRESSES_MAX = 32;
-/** Questions about who is a member, open at one member: operators ask one at a time, a newcomer too. */
+/**
+ * Maximum number of pending membership requests per member. Operators and joining members each send
+ * one at a time.
+ */
 export const MEMBERSHIP_QUESTIONS_MAX = 64;
-/** Of an answer to one: it names each member a few times at most. */
+/**
+ * Maximum length of the text of a membership response, which names each member a few times at most.
+ */
 export const MEMBERSHIP_TEXT_BYTES_MAX = 4096;
 /**
- * Clients' questions that a member passes on to others, under way at once and shared by their holders: a command asks a few of
- * each member, and each question has a connection of its own.
+ * Maximum number of client requests that a member forwards to other members concurrently, shared
+ * fairly among clients. A CLI command sends a few to each member, and each request uses its own
+ * connection.
  */
 export const PASSED_QUESTIONS_MAX = 64;
-/** Each costs a link from every member, and a place in every configuration. Past it silent ones make room. */
+/**
+ * Maximum number of learners. Each needs a link from every member and an entry in every
+ * configuration. At the limit, unreachable learners are evicted.
+ */
 export const LEARNERS_MAX = 128;
-/** Removed members that are remembered; one that is forgotten is so far behind that nobody heeds it. */
+/**
+ * Maximum number of removed member ids that are remembered. A member removed earlier is so far
+ * behind that the others ignore it anyway.
+ */
 export const REMOVED_MEMBERS_MAX = 1024;
-/** Newcomers whose names are barred and who wait for an operator's word. */
+/** Maximum number of joining members with barred names that wait for an operator's approval. */
 export const WAITING_NEWCOMERS_MAX = 64;
-/** Names, ids, addresses, versions, and why a link ends; a DNS name has at most 253 bytes. */
+/**
+ * Maximum length of text fields in peer messages: names, ids, addresses, versions and close
+ * reasons. A DNS name has at most 253 bytes.
+ */
 export const PEER_TEXT_BYTES_MAX = 512;
 
-/** Of one member's changes, kept by a leader that is not open yet; what is beyond comes again. Above a sender's window. */
+/**
+ * Maximum bytes of forwarded writes per member that a new leader buffers until it accepts writes.
+ * Any excess is resent. This is larger than a sender's window.
+ */
 export const EARLY_FORWARDS_BYTES_MAX = 16 * 1024 * 1024;
 
 // ---- The log on disk ----
-/** Trimming removes whole segments, and a start reads all that are left: half of CHECKPOINT_BYTES. */
+/**
+ * Size of a log segment, half of CHECKPOINT_BYTES. Trimming removes whole segments, and startup
+ * reads all remaining ones.
+ */
 export const LOG_SEGMENT_BYTES = 8 * 1024 * 1024;
-/** Writes that wait for the disk share one frame up to this size; a single larger one has its own. */
+/**
+ * Pending log writes are batched into one frame up to this size. A larger write gets its own frame.
+ */
 export const LOG_FRAME_BYTES_MAX = 4 * 1024 * 1024;
 
 // ---- Backups ----
-/** Rows that a member reads and sums up in one piece for a backup: a few milliseconds' work… */
+/**
+ * Bytes of rows that a member reads and checksums in one chunk of a backup (a few milliseconds of
+ * work).
+ */
 export const BACKUP_PIECE_BYTES = 128 * 1024;
-/** …and how long it does nothing for it then: a gigabyte still takes minutes only. */
+/** Pause between two backup chunks. A gigabyte still takes only minutes. */
 export const BACKUP_PAUSE_MS = 5;
-/** Of a backup: a piece, or one row, which is a node with its data or a session with its window. */
+/**
+ * Maximum size of a backup block. A block is one chunk, or a single large row such as a node with
+ * its data or a session with its stored results.
+ */
 export const BACKUP_BLOCK_BYTES_MAX = 8 * 1024 * 1024;
-/** Given out by one member at the same time: each reads the whole state from its disk. */
+/** Maximum number of concurrent backups per member. Each reads the entire state from disk. */
 export const BACKUPS_AT_ONCE_MAX = 2;
-/** For a majority to confirm what is committed, and for the state to be on disk. */
+/**
+ * Timeout for starting a backup: a majority must confirm the commit index, and the state must be
+ * written to disk.
+ */
 export const BACKUP_BEGINS_MS_MAX = 30_000;
-/** Whoever takes no block for so long is not waited for: the state on disk is held for him. */
+/**
+ * A backup is aborted if its client reads no block for this long, because the backup pins a
+ * checkpoint on disk.
+ */
 export const BACKUP_STALL_MS = CHECKPOINT_HELD_MS;
-/** Rows that a restore writes at once; as many are read meanwhile. */
+/** Bytes of rows that a restore writes in one batch. The next batch is read in the meantime. */
 export const RESTORE_BATCH_BYTES = 2 * 1024 * 1024;
-/** After a restore, for servers to come back and claim their places on the roll: some attempts of the slowest. */
+/**
+ * How long servers have after a restore to reconnect and reclaim their registrations. It allows
+ * several attempts by the slowest clients.
+ */
 export const RESTORED_SESSION_MS = 60_000;
 
 // ---- Raft ----
-/** One append; several fit into a peer frame, and a follower's disk is busy with one for about a millisecond. */
+/**
+ * Maximum size of one Raft append. Several fit into a peer frame, and a follower writes one to disk
+ * in about a millisecond.
+ */
 export const RAFT_APPEND_BYTES_MAX = 256 * 1024;
-/** Appends to one follower without an answer: enough to cover a slow sync at full speed. */
+/**
+ * Maximum number of unacknowledged appends per follower: enough to cover a slow fsync at full
+ * throughput.
+ */
 export const RAFT_INFLIGHT_APPENDS_MAX = 64;
 export const RAFT_INFLIGHT_BYTES_MAX = 16 * 1024 * 1024;
-/** Entries a leader has taken and not committed; past it proposals are turned away. */
+/** Maximum bytes of uncommitted entries on the leader. Beyond this, proposals are rejected. */
 export const RAFT_UNCOMMITTED_BYTES_MAX = 64 * 1024 * 1024;
-/** Reads that wait for a round; each belongs to a request, which is bounded already. */
+/**
+ * Maximum number of reads waiting for a ReadIndex round. Each belongs to a pending request, and
+ * those are already limited.
+ */
 export const RAFT_READS_PENDING_MAX = PENDING_REQUESTS_MAX;
-/** Read requests of a follower under way at once; the rest batch behind them. */
+/**
+ * Maximum number of ReadIndex requests that a follower has in flight. Further reads are batched
+ * behind them.
+ */
 export const RAFT_FORWARDED_READS_MAX = 4;
-/** How far a message may run ahead of our term: more than any cluster's life, less than what would exhaust it. */
+/**
+ * Maximum amount by which a message's term may exceed the local term. No cluster holds this many
+ * elections, yet such a jump cannot exhaust the term range.
+ */
 export const RAFT_TERM_JUMP_MAX = 2 ** 32;
-/** Watches on one member: each costs about half a kilobyte. */
+/** Maximum number of watches per member (about 500 bytes each). */
 export const WATCHES_MAX = 1_000_000;
-/** Told of one change in one piece of work: a few milliseconds. The others read it from the history, turn by turn. */
+/**
+ * Maximum number of watches notified of one change without yielding (a few milliseconds). The
+ * others catch up from the event history in later event loop iterations.
+ */
 export const WATCHES_TOLD_AT_ONCE_MAX = 5_000;
 
-// ---- Callers who are nobody yet ----
-/** For a request to come whole: a megabyte over the slowest network. */
+// ---- Unauthorized clients ----
+/**
+ * Timeout for receiving a complete request from an unauthorized client: enough for one megabyte on
+ * the slowest network.
+ */
 export const STRANGER_REQUEST_MS_MAX = 30_000;
-/** Calls that strangers hold open at one member, each some two kilobytes; past it each connection has a few. */
+/**
+ * Maximum number of open calls from unauthorized clients per member (about 2 KB each). Beyond this,
+ * each connection is limited to a few calls.
+ */
 export const STRANGERS_CALLS_MAX = 10_000;
 export const STRANGER_CALLS_FREE = 8;
-/** The same for what they have sent of requests that are not whole; all together UNFINISHED_REQUESTS_BYTES_MAX. */
+/**
+ * Bytes of partially received requests that each unauthorized connection may always buffer. Above
+ * that, all such connections share UNFINISHED_REQUESTS_BYTES_MAX.
+ */
 export const STRANGER_BYTES_FREE = 16 * 1024;
-/** Of a message at ZooKeeper's port: a greeting, a password, and the watches of a client that comes back. */
+/**
+ * Maximum message size from an unauthorized ZooKeeper client: enough for the handshake, a password
+ * and the watches of a reconnecting client.
+ */
 export const STRANGER_FRAME_BYTES_MAX = 128 * 1024;
-/** Addresses and names of those who failed, a hundred bytes each. */
+/** Maximum number of addresses and identities tracked for failed logins (about 100 bytes each). */
 export const FAILURES_KNOWN_MAX = 10_000;
 
 // ---- JWTs of other issuers ----
-/** Public keys of an issuer, in the state or fetched: ten times what the largest providers have. */
+/**
+ * Maximum size of an issuer's key set, whether stored or fetched: ten times that of the largest
+ * providers.
+ */
 export const JWKS_BYTES_MAX = 64 * 1024;
-/** To read an issuer's keys, discovery included: callers wait for it, and ask again after some seconds. */
+/**
+ * Timeout for fetching an issuer's keys, including discovery. Clients wait for the fetch and retry
+ * after a few seconds.
+ */
 export const JWKS_FETCH_MS_MAX = 3_000;
-/** Between two questions to an issuer that unknown keys cause: much less than sessions live, and no load for anybody. */
+/**
+ * Minimum interval between JWKS fetches triggered by unknown keys. It is much shorter than a
+ * session timeout, yet puts negligible load on the issuer.
+ */
 export const JWKS_PAUSE_MS = 2_000;
-/** Then keys are read again: so long one that was withdrawn is good. */
+/**
+ * Maximum age of a cached JWKS before it is fetched again. A revoked key remains valid for up to
+ * this long.
+ */
 export const JWKS_AGE_MS = 300_000;
-/** Tokens known to be good, some 300 bytes each: one for each caller, and those that took their places. */
+/**
+ * Maximum number of cached verified JWTs (about 300 bytes each): one per client, plus their renewed
+ * tokens.
+ */
 export const JWTS_KNOWN_MAX = 50_000;
-/** Under way at once: the callers of a member that has just started. */
+/**
+ * Maximum number of pending JWT verifications: enough for all clients that connect to a newly
+ * started member.
+ */
 export const JWT_CHECKS_MAX = 4_096;
-/** Of the eight threads that a member has for its disk and for this. */
+/**
+ * Number of JWT signatures verified in parallel. Verification shares the member's eight pool
+ * threads with disk I/O.
+ */
 export const JWTS_VERIFIED_AT_ONCE = 2;
-/** Clocks of issuers and members differ. */
+/** Allowed clock skew between JWT issuers and members. */
 export const JWT_LEEWAY_MS = 30_000;
 
 // ---- Certificates ----
-/** The CAs that a Linux distribution trusts, all in one file, are a quarter of it. */
+/** Maximum size of a certificate or key file: four times the CA bundle of a Linux distribution. */
 export const CREDENTIAL_FILE_BYTES_MAX = 1024 * 1024;
-/** Between looks at the files: certificates are replaced days before they end, and three small reads cost nothing. */
+/**
+ * How often certificate files are checked for changes. Certificates are replaced days before they
+ * expire, and three small reads are cheap.
+ */
 export const CREDENTIALS_LOOK_MS = 10_000;
 
-/** For a client to say something, and for its handshake: some round trips of the slowest network. */
+/**
+ * Timeout for a client's first bytes and for its TLS handshake: several round trips on the slowest
+ * network.
+ */
 export const CLIENT_HANDSHAKE_MS_MAX = 10_000;
-/** So long a client of ours waits for a connection: a handshake for one that has gone would keep others waiting in vain. */
+/**
+ * Maximum time that a TLS handshake may wait in the queue. The SDK abandons a connection attempt
+ * after this long, so a later handshake would only delay other clients.
+ */
 export const HANDSHAKE_WAIT_MS_MAX = 1_500;

@@ -1,15 +1,18 @@
-/** A log that remembers its last warnings and errors, for whoever asks the member and not the machine it runs on. */
+/**
+ * A logger that buffers its recent warnings and errors, so that operators can query them through
+ * the API without access to the member's machine.
+ */
 import { Fifo } from '../lib/collections/queue.js';
 import type { Logger, Noted } from '../lib/environment.js';
 import { LOG_LINE_CHARACTERS_MAX, LOG_LINES_KEPT_MAX } from './limits.js';
 
 export interface LogLine {
-  /** Milliseconds since 1970. */
+  /** When the line was logged, in Unix milliseconds. */
   readonly time: number;
   readonly level: 'warn' | 'error';
-  /** As in `ports.ts`. */
+  /** The log event name (see `LogFields` in `lib/environment.ts`). */
   readonly event: string;
-  /** With the fields beside it, cut where it is very long. */
+  /** The message followed by its fields, truncated if it is very long. */
   readonly text: string;
 }
 
@@ -18,13 +21,13 @@ export class RecentLog implements Logger {
   readonly #now: () => number;
   readonly #lines = new Fifo<LogLine>();
 
-  /** `now`: milliseconds since 1970. */
+  /** The `now` function must return the current time in Unix milliseconds. */
   constructor(log: Logger, now: () => number) {
     this.#log = log;
     this.#now = now;
   }
 
-  /** Oldest first. */
+  /** Returns the buffered lines logged at or after the given time, oldest first. */
   since(from: number): LogLine[] {
     return [...this.#lines].filter(({ time }) => time >= from);
   }
@@ -54,7 +57,10 @@ export class RecentLog implements Logger {
   }
 }
 
-/** "peer is down (peer r2)". A sentence that the message holds already is not repeated. */
+/**
+ * Formats a message with its fields, such as "peer is down (peer r2)". Omits a multi-word field
+ * value that the message already contains.
+ */
 function sentence(message: string, fields: object): string {
   const more = Object.entries(fields)
     .map(([name, value]) => ({ name, value: shown(value) }))
@@ -63,7 +69,10 @@ function sentence(message: string, fields: object): string {
   return more.length === 0 ? message : `${message} (${more.join(', ')})`;
 }
 
-/** Of an error its message: the stack stands in the log itself. */
+/**
+ * Formats a log field on one line. For an error, only the message is used; the stack trace stays in
+ * the log itself.
+ */
 function shown(value: unknown): string {
   if (value instanceof Error) return value.message;
   return typeof value === 'string' ? value.split('\n')[0]! : String(JSON.stringify(value));

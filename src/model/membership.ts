@@ -1,31 +1,37 @@
-/** Who the members are to be: what operators and newcomers ask of the leader, and what it answers. */
+/**
+ * Membership changes: the requests that operators and joining members send to the leader, and its
+ * responses.
+ */
 import type { ErrorCode } from './errors.js';
 import type { ConfiguredMember } from './raft-log.js';
 
-/** What operators do to a member, by its name. */
+/** The actions that an operator can apply to a member, which is identified by name. */
 export const MEMBER_ACTIONS = ['add', 'promote', 'remove', 'transfer-leader'] as const;
 export type MemberAction = (typeof MEMBER_ACTIONS)[number];
 
-/** For the audit. */
+/** The actor and reason of a membership change, for the audit log. */
 export interface Operator {
   readonly actor: string;
   readonly reason: string;
 }
 
-/** Odd, since one more survives no further loss; few, since the leader waits for half of them. */
+/**
+ * Allowed target voter counts. They are odd because one more voter adds no failure tolerance, and
+ * small because the leader waits for a majority.
+ */
 export const VOTER_TARGETS: readonly number[] = [3, 5, 7];
 
 export type MembershipRequest =
-  /** Of a newcomer for itself, again and again until it is settled. */
+  /** Sent by a joining member on its own behalf, and repeated until its role is settled. */
   | { readonly action: 'join'; readonly member: ConfiguredMember; readonly by: Operator }
   | {
       readonly action: MemberAction;
       readonly name: string;
-      /** Only say what would come of it. */
+      /** If true, only reports what the change would do. */
       readonly isDryRun: boolean;
       readonly by: Operator;
     }
-  /** So many members are to vote from now on. */
+  /** Sets the target number of voters. */
   | {
       readonly action: 'voters';
       readonly count: number;
@@ -34,23 +40,26 @@ export type MembershipRequest =
     }
   | UpgradeRequest;
 
-/** The cluster version is to rise. */
+/** A request to raise the cluster version. */
 export interface UpgradeRequest {
   readonly action: 'upgrade';
-  /** Later ones need no word. */
+  /** If true, later cluster versions are enabled automatically. */
   readonly isAuto: boolean;
   readonly isDryRun: boolean;
   readonly by: Operator;
 }
 
 export interface MembershipAnswer {
-  /** Why not; undefined when it is done, or would be. */
+  /** The error code. Undefined if the change succeeded, or would succeed in a dry run. */
   readonly code: ErrorCode | undefined;
-  /** For people: what it does to the quorum, or what is in the way and what helps. */
+  /**
+   * Human-readable result: the effect on the quorum, or what blocks the change and how to resolve
+   * it.
+   */
   readonly text: string;
-  /** Of one that joins: it votes, or stays a learner for good. */
+  /** For a join request: true once the member is a voter or a permanent learner. */
   readonly isSettled: boolean;
-  /** Of the change in the log; 0 when there was none. */
+  /** The revision of the membership change, or 0 if nothing changed. */
   readonly revision: number;
 }
 
@@ -62,12 +71,18 @@ export function done(text: string, revision = 0): MembershipAnswer {
   return { code: undefined, text, isSettled: false, revision };
 }
 
-/** How many voters must agree, and what that says about the losses that a cluster survives. */
+/**
+ * Returns the number of voters that form a majority. It determines how many failures the cluster
+ * tolerates.
+ */
 export function quorumSize(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;
 }
 
-/** Of `voters` voters `alive` answer: what may fail now, in words. */
+/**
+ * Describes how many more failures the cluster tolerates when `alive` of its `voters` voters are
+ * reachable.
+ */
 export function describeSurvival(voters: number, alive: number): string {
   const spare = alive - quorumSize(voters);
   if (spare < 0) return `no writes: ${alive} of ${voters} voters answer`;

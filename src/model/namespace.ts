@@ -1,14 +1,19 @@
 /**
- * Namespaces are parts of one cluster that know nothing of each other: each has a root of its own, beside that of the
- * default one. Within the members a path, or the name of a service, is *full*: it begins with that root. Clients write and
- * read both without it, and no path of theirs can begin so.
+ * Namespaces are isolated partitions of one cluster. Each has its own root next to the default
+ * namespace's root. Inside a member, paths and service names are fully qualified ("full"): they
+ * start with the namespace root. Clients send and receive them without the root, and no client path
+ * can start with one.
  */
 import { nameProblem, pathProblem, ROOT } from './path.js';
 
-/** What users call the one that every cluster has; elsewhere it is the empty text. */
+/**
+ * The user-facing name of the namespace that every cluster has. Internally, it is the empty string.
+ */
 export const DEFAULT_NAMESPACE = 'default';
 
-/** In place of how much there is in the whole cluster, for whoever is in a part of it. */
+/**
+ * Zero counts that replace the cluster-wide totals for clients that are confined to a namespace.
+ */
 export const HIDDEN_COUNTS = {
   sessions: 0,
   watches: 0,
@@ -20,24 +25,33 @@ export const HIDDEN_COUNTS = {
   clients: 0,
 };
 
-/** The first character of the other roots: paths hold no controls. */
+/**
+ * The first character of every non-default namespace root. Client paths cannot contain control
+ * characters, so they never collide with a root.
+ */
 const MARK = '\x7f';
 const MARK_CODE = 0x7f;
 const SLASH_CODE = 0x2f;
-/** No node ever has a path that begins so. */
+/** A prefix that no valid node path starts with. */
 const NOWHERE = '//';
-/** What the identities of tokens begin with. Behind it stands the name, of one of a namespace "staging/ci". */
+/**
+ * The prefix of token identities. It is followed by the token name, which for a namespaced token
+ * looks like "staging/ci".
+ */
 const TOKEN = 'token:';
-/** In small letters, since names of files may not tell them from capitals. */
+/** Namespace names are lowercase, because some file systems are case-insensitive. */
 const NAME = /^[a-z0-9][a-z0-9_.-]{0,63}$/;
 
-/** Why no namespace can be called so. */
+/** Returns an error message if the namespace name is invalid, otherwise undefined. */
 export function namespaceProblem(name: string): string | undefined {
   if (NAME.test(name)) return undefined;
   return 'the name of a namespace has up to 64 small letters, digits, "-", "_" and ".", and begins with a letter or digit';
 }
 
-/** The empty text for the default one, which may be written out. */
+/**
+ * Maps the explicit name "default" to the empty string, which represents the default namespace
+ * internally.
+ */
 export function asNamespace(name: string): string {
   return name === DEFAULT_NAMESPACE ? '' : name;
 }
@@ -50,7 +64,10 @@ export function rootFor(who: {
   return rootOf(who.namespace || boundNamespace(who.identities));
 }
 
-/** Whoever shows a token of a namespace is in that one, and in no other. */
+/**
+ * Returns the namespace of the client's token, if it has a namespaced token. Such a client is
+ * confined to that namespace.
+ */
 export function boundNamespace(identities: readonly string[]): string | undefined {
   for (const identity of identities) {
     const slash = identity.indexOf('/');
@@ -59,13 +76,19 @@ export function boundNamespace(identities: readonly string[]): string | undefine
   return undefined;
 }
 
-/** Whether an identity counts in the namespace with this root: that of a token made elsewhere does not, whatever is given to it there. */
+/**
+ * Returns whether an identity is valid in the namespace with this root. A token bound to another
+ * namespace is not, even if roles are granted to it here.
+ */
 export function countsIn(root: string, identity: string): boolean {
   const home = boundNamespace([identity]);
   return home === undefined || home === namespaceOf(root);
 }
 
-/** Whether it is that of a token made in another namespace than the one with this root. */
+/**
+ * Returns whether the identity belongs to a token created in a different namespace than the one
+ * with this root.
+ */
 export function isForeignToken(root: string, identity: string): boolean {
   return identity.startsWith(TOKEN) && (boundNamespace([identity]) ?? '') !== namespaceOf(root);
 }
@@ -79,26 +102,29 @@ export function namespaceOf(root: string): string {
   return root === ROOT ? '' : root.slice(1);
 }
 
-/** The root that a full path or name is below. */
+/** Returns the namespace root of a fully qualified path or name. */
 export function rootAbove(full: string): string {
   if (full.charCodeAt(0) !== MARK_CODE) return ROOT;
   const slash = full.indexOf('/');
   return slash < 0 ? full : full.slice(0, slash);
 }
 
-/** A text that is not a path must not lead out of the namespace: it becomes one that no node has. */
+/**
+ * Prefixes a client path with the namespace root. A path without a leading slash must not escape
+ * the namespace, so it maps to a path that no node can have.
+ */
 export function fullPath(root: string, path: string): string {
   if (path.charCodeAt(0) !== SLASH_CODE) return `${NOWHERE}${path}`;
   if (root === ROOT) return path;
   return path === ROOT ? root : root + path;
 }
 
-/** Of a service, or of what else has a name of its own in each namespace. */
+/** Prefixes a service name, or any other per-namespace name, with the namespace root. */
 export function fullName(root: string, name: string): string {
   return root === ROOT ? name : `${root}/${name}`;
 }
 
-/** As clients of the namespace know it. */
+/** Strips the namespace root from a fully qualified path, yielding the path that clients see. */
 export function shownPath(full: string): string {
   if (full.charCodeAt(0) !== MARK_CODE) return full;
   const slash = full.indexOf('/');
@@ -109,20 +135,20 @@ export function shownName(full: string): string {
   return full.charCodeAt(0) === MARK_CODE ? full.slice(full.indexOf('/') + 1) : full;
 }
 
-/** Of a text that names full paths of one namespace. */
+/** Removes a namespace's root from all fully qualified paths in a message. */
 export function shownText(root: string, text: string): string {
   if (root === ROOT || !text.includes(root)) return text;
   return text.replaceAll(`${root}/`, ROOT).replaceAll(root, ROOT);
 }
 
-/** Why this is no full path. */
+/** Returns an error message if the fully qualified path is invalid, otherwise undefined. */
 export function fullPathProblem(full: string): string | undefined {
   const root = rootAbove(full);
   if (root === ROOT) return pathProblem(full);
   return namespaceProblem(namespaceOf(root)) ?? pathProblem(shownPath(full));
 }
 
-/** Why no service is called so. */
+/** Returns an error message if the fully qualified service name is invalid, otherwise undefined. */
 export function fullNameProblem(full: string): string | undefined {
   const root = rootAbove(full);
   const problem = root === ROOT ? undefined : namespaceProblem(namespaceOf(root));

@@ -1,28 +1,34 @@
-/** A record of the tree and what is known about it: ZooKeeper's model with its full stat. */
+/** Types for tree nodes and their metadata, following ZooKeeper's data model and its full stat. */
 import type { Revision, SessionId } from './ids.js';
 
 /**
- * The data of a node that was given none at all, which ZooKeeper's clients tell from empty data: this very object. To
- * everybody who does not ask for it, it is empty.
+ * Sentinel for null node data, which ZooKeeper clients distinguish from empty data. Compare it by
+ * identity. Code that does not check for it sees empty data.
  */
 export const NULL_DATA = new Uint8Array(0);
 
-/** Container nodes go when their last child went; ttl nodes when unmodified and childless for ttlMs. */
+/**
+ * The lifetime of a node. A container node is deleted after its last child. A TTL node is deleted
+ * once it has been unmodified and childless for `ttlMs`.
+ */
 export type NodeKind = 'persistent' | 'ephemeral' | 'container' | 'ttl';
 
-/** The highest version: it is a number of 32 bits to ZooKeeper's clients. The next one is 0. */
+/**
+ * The highest node version, because ZooKeeper clients use a signed 32-bit integer. The version then
+ * wraps to 0.
+ */
 export const NODE_VERSION_MAX = 0x7fff_ffff;
 
-/** Permission bits of access lists, ZooKeeper's values. */
+/** ACL permission bits, with the same values as in ZooKeeper. */
 export const READ = 1;
 export const WRITE = 2;
 export const CREATE = 4;
 export const DELETE = 8;
-/** Changing the access list itself. */
+/** Permission to change the ACL itself. */
 export const ADMIN = 16;
 export const PERMISSIONS_ALL = READ | WRITE | CREATE | DELETE | ADMIN;
 
-/** Who may do what to a node; `permissions` is a sum of the constants above. */
+/** One entry of a node's ACL. It grants a bit mask of permissions to the identity `scheme:id`. */
 export interface AclEntry {
   readonly scheme: string;
   readonly id: string;
@@ -30,32 +36,49 @@ export interface AclEntry {
   readonly permissions: number;
 }
 
-/** ZooKeeper's stat, with our own fields last. Revisions are its zxids. */
+/**
+ * Node metadata: ZooKeeper's stat followed by Rollcall's own fields. Revisions correspond to zxids.
+ */
 export interface NodeStat {
-  /** Revision that created the node, last changed its data, last changed its list of children. */
+  /**
+   * The revision that created the node. The next two fields are the revisions of the last change to
+   * its data and to its child list.
+   */
   readonly createRevision: Revision;
   readonly modifyRevision: Revision;
   readonly childrenRevision: Revision;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** Creation time in Unix milliseconds, by the leader's clock. */
   readonly createTime: number;
   readonly modifyTime: number;
-  /** Changes of the data since creation; NODE_VERSION_MAX is followed by 0. */
+  /** Number of data changes since creation. It wraps to 0 after NODE_VERSION_MAX. */
   readonly version: number;
-  /** Creates of any kind below this node, ever: the next sequence suffix. ZooKeeper's cversion = 2·creates − children. */
+  /**
+   * Total number of children ever created under this node, which is the next sequence suffix.
+   * ZooKeeper's cversion = 2·creates − children.
+   */
   readonly createCount: number;
   readonly aclVersion: number;
-  /** The session it dies with; 0 unless ephemeral. */
+  /** The session that owns an ephemeral node. 0 for other nodes. */
   readonly owner: SessionId;
   readonly dataLength: number;
   readonly childCount: number;
   readonly kind: NodeKind;
-  /** Only for ttl nodes, else 0. */
+  /** The time to live of a TTL node in milliseconds. 0 for other nodes. */
   readonly ttlMs: number;
-  /** Position among the nodes created by the same revision; with createRevision it orders all nodes. */
+  /**
+   * Index among the nodes created at the same revision. Together with `createRevision`, it gives
+   * all nodes a total order.
+   */
   readonly ordinal: number;
-  /** The parent's create count when this node was created: never changes, never reused under that parent. */
+  /**
+   * The parent's create count when this node was created. It never changes and is never reused
+   * under that parent.
+   */
   readonly sequence: number;
-  /** Instances only: revision of the latest claim, the fencing token. 0 elsewhere. */
+  /**
+   * For an instance, the fencing token: the revision at which its id was last registered or taken
+   * over. 0 for other nodes.
+   */
   readonly incarnation: Revision;
 }
 
@@ -64,19 +87,24 @@ export interface TreeNode {
   readonly path: string;
   readonly data: Uint8Array;
   readonly stat: NodeStat;
-  /** From the SDK: it has no data at all, which ZooKeeper's clients tell from empty data. */
+  /**
+   * Set by the SDK if the node has null data, which ZooKeeper clients distinguish from empty data.
+   */
   readonly isNull?: true;
   /** Instances only: set while an operator's override is in force. */
   readonly override?: Override;
 }
 
-/** When a node was made, among all others. */
+/** The sort key that orders all nodes by creation. */
 export interface Creation {
   readonly createRevision: number;
   readonly ordinal: number;
 }
 
-/** The order of all nodes, and so that in which instances joined: no two are equal. */
+/**
+ * Compares nodes by creation order, which for instances is registration order. No two nodes compare
+ * equal.
+ */
 export function byCreation(a: Creation, b: Creation): number {
   return a.createRevision - b.createRevision || a.ordinal - b.ordinal;
 }
@@ -85,30 +113,33 @@ export function nodesByCreation({ stat: a }: TreeNode, { stat: b }: TreeNode): n
   return byCreation(a, b);
 }
 
-/** An operator's word over an instance; kept apart from it, so that it survives re-registration. */
+/**
+ * An operator's drain or block of an instance. It is stored separately from the instance, so that
+ * it survives re-registration.
+ */
 export interface Override {
   readonly action: 'drain' | 'deregister';
   readonly actor: string;
   readonly reason: string;
-  /** Milliseconds since 1970, or 0 for "until lifted". */
+  /** When the override expires, in Unix milliseconds. 0 keeps it until it is removed. */
   readonly until: number;
   readonly revision: Revision;
 }
 
-/** An override and what it speaks of. */
+/** An override together with the instance that it applies to. */
 export interface OverrideOf {
   readonly service: string;
   readonly id: string;
   readonly override: Override;
 }
 
-/** Bounds of a subtree, its root counted. 0: no bound of that kind. */
+/** Quota limits of a subtree, including its root node. A limit of 0 means unlimited. */
 export interface QuotaLimits {
   readonly nodes: number;
   readonly bytes: number;
 }
 
-/** A quota and what stands under it: nodes, and bytes of their data. */
+/** A quota and its current usage: the number of nodes and the bytes of their data. */
 export interface QuotaUsage {
   readonly path: string;
   readonly limits: QuotaLimits;
@@ -116,21 +147,23 @@ export interface QuotaUsage {
   readonly bytes: number;
 }
 
+/**
+ * The ordered names of a node's children at one point in time. The list is split into chunks. A
+ * chunk keeps its object identity while its children are unchanged, so encoders can cache their
+ * output per chunk.
+ */
 export interface NameList {
   readonly size: number;
-  /** What they take as text, about. */
+  /** The approximate total size of the names in bytes. */
   readonly bytes: number;
   readonly parts: readonly NamePart[];
 }
 
 export interface NamePart {
   readonly size: number;
-  /** The name at this place, from 0. */
+  /** Returns the name at the given zero-based index. */
   at(place: number): string;
 }
 
-/**
- * The names of a node's children at one moment, in order. They come in parts, and a part stays the same object as
- * long as the children that it names do: whoever writes it down may keep that for the next who asks.
- */
+/** The empty list of child names. */
 export const NO_NAMES: NameList = { size: 0, bytes: 0, parts: [] };

@@ -1,6 +1,6 @@
 /**
- * What applying a command answers. Refusals are replicated data like successes: a retry of the same
- * (session, seq) gets the same outcome and revision on any member.
+ * The results of applying a command. Rejections are replicated just like successes: a retry with
+ * the same (session, seq) gets the same outcome and revision on any member.
  */
 import type { RefusalCode } from './errors.js';
 import type { Revision, SessionId } from './ids.js';
@@ -9,15 +9,18 @@ import type { NodeStat, Override } from './node.js';
 export interface Refused {
   readonly type: 'refused';
   readonly code: RefusalCode;
-  /** Transactions: which guard (negative: −1 − position) or operation refused; else 0. */
+  /**
+   * For a transaction, the index of the rejected operation, or −1 − index of the failed guard.
+   * Otherwise 0.
+   */
   readonly position: number;
-  /** What a caller needs to see: the path, the holder of an id. */
+  /** Context for the error message, such as the path or the current owner of an instance id. */
   readonly detail: string;
 }
 
 export interface Created {
   readonly type: 'created';
-  /** With the sequence suffix. */
+  /** The path of the created node, including any sequence suffix. */
   readonly path: string;
   readonly stat: NodeStat;
 }
@@ -31,7 +34,7 @@ export interface Deleted {
   readonly type: 'deleted';
 }
 
-/** Of a transaction: a check that held. */
+/** The result of a transaction's check operation that passed. */
 export interface Checked {
   readonly type: 'checked';
 }
@@ -49,7 +52,7 @@ export interface SessionAttached {
   readonly epoch: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** Highest seq applied: the client sends everything above it again. */
+  /** The highest sequence number applied. The client resends all later requests. */
   readonly lastSeq: number;
 }
 
@@ -57,19 +60,21 @@ export interface Registered {
   readonly type: 'registered';
   readonly path: string;
   readonly stat: NodeStat;
-  /** An existing place on the roll was kept. */
+  /** True if the registration took over an existing catalog entry and kept its position. */
   readonly tookOver: boolean;
-  /** An operator's, in force over the instance. */
+  /** The operator override in force for the instance, if any. */
   readonly override?: Override;
 }
 
-/** A subtree, a session's nodes, or what a path held before went, at one revision. */
+/**
+ * The result of removing a subtree, a session's nodes or a path's value history at one revision.
+ */
 export interface Removed {
   readonly type: 'removed';
   readonly nodes: number;
 }
 
-/** Nothing to say beyond "done". */
+/** A successful outcome that carries no data. */
 export interface Done {
   readonly type: 'done';
 }

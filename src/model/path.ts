@@ -1,21 +1,21 @@
 /**
- * Paths of nodes, by ZooKeeper's rules: absolute, no empty, "." or ".." segment, no control, surrogate,
- * private-use or special code units. Because surrogates are refused, the order of JavaScript strings is
- * the order of their UTF-8 bytes, which is what every ordered list of names relies on.
+ * Node paths, following ZooKeeper's rules: absolute, without empty, "." or ".." segments, and
+ * without control, surrogate, private-use or special code units. Because surrogates are rejected,
+ * JavaScript string order equals UTF-8 byte order, which every sorted list of names relies on.
  */
 import { NAME_BYTES_MAX, PATH_BYTES_MAX } from './limits.js';
 
 export const ROOT = '/';
 
-/** Digits of the largest safe integer: what a sequence suffix may add. */
+/** Maximum length of a sequence suffix: the number of digits of the largest safe integer. */
 const SUFFIX_BYTES_MAX = 16;
 
 const SLASH = 0x2f;
 const DOT = 0x2e;
 
 /**
- * Why this is not a path, or undefined when it is. A sequential create may leave its last segment
- * empty: the suffix fills it.
+ * Returns an error message if the path is invalid, otherwise undefined. A sequential create may
+ * leave the last segment empty, because the suffix fills it.
  */
 export function pathProblem(path: string, sequential = false): string | undefined {
   if (path.charCodeAt(0) !== SLASH) return 'path must start with /';
@@ -25,7 +25,10 @@ export function pathProblem(path: string, sequential = false): string | undefine
   return charactersProblem(path, bytesMax) ?? segmentsProblem(path, sequential);
 }
 
-/** Why this is not a single segment (the name of a service or an instance). */
+/**
+ * Returns an error message unless the name is a valid single path segment, as service names and
+ * instance ids must be.
+ */
 export function nameProblem(name: string): string | undefined {
   if (name.length === 0) return 'name must not be empty';
   if (name === '.' || name === '..') return 'name must not be . or ..';
@@ -33,7 +36,7 @@ export function nameProblem(name: string): string | undefined {
   return charactersProblem(name, NAME_BYTES_MAX);
 }
 
-/** Path of the parent; a root has none. */
+/** Returns the parent's path, or undefined for a root. */
 export function parentPath(path: string): string | undefined {
   if (path === ROOT) return undefined;
   const slash = path.lastIndexOf('/');
@@ -41,7 +44,7 @@ export function parentPath(path: string): string | undefined {
   return slash === 0 ? ROOT : undefined;
 }
 
-/** Last segment; empty for the root. */
+/** Returns the last segment of a path, or an empty string for the root. */
 export function nameOf(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
@@ -58,8 +61,8 @@ export function isWithin(path: string, ancestor: string): boolean {
 }
 
 /**
- * Order of a depth-first walk: by segments, each by its UTF-8 bytes, so that a subtree is one
- * contiguous range. Negative, zero or positive.
+ * Compares paths in depth-first order: segment by segment, each by its UTF-8 bytes, so that a
+ * subtree is one contiguous range. Returns a negative number, zero or a positive number.
  */
 export function comparePaths(a: string, b: string): number {
   const shorter = Math.min(a.length, b.length);
@@ -73,12 +76,12 @@ export function comparePaths(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Order of names below one parent, which is the order of their UTF-8 bytes. */
+/** Compares the names of sibling nodes in UTF-8 byte order. */
 export function compareNames(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** Length in UTF-8 of a path or a part of one, where no surrogates are. */
+/** Returns the UTF-8 length of a path or path segment. Assumes that it contains no surrogates. */
 export function textBytes(text: string): number {
   let bytes = text.length;
   for (let i = 0; i < text.length; i++) {
@@ -99,7 +102,10 @@ function charactersProblem(text: string, bytesMax: number): string | undefined {
   return bytes > bytesMax ? `longer than ${bytesMax} bytes` : undefined;
 }
 
-/** The ranges that ZooKeeper refuses: controls, surrogates and private use, specials. */
+/**
+ * Returns whether ZooKeeper forbids the code unit in paths: control characters, surrogates, private
+ * use and specials.
+ */
 function isForbidden(code: number): boolean {
   if (code < 0x20) return true;
   if (code >= 0x7f && code <= 0x9f) return true;

@@ -1,6 +1,7 @@
 /**
- * Everything that travels on the stream between two members: Raft's own messages, forwarded commands,
- * session reports, status and digests. Encoded by `codec/peer.ts`; a frame holds many messages.
+ * All messages on the stream between two members: Raft messages, forwarded commands, session
+ * reports, status and digests. They are encoded by `codec/peer.ts`, and one frame holds many
+ * messages.
  */
 import type { History } from './cluster-epoch.js';
 import type { Index, MemberId, Revision, SessionId, Term } from './ids.js';
@@ -8,35 +9,46 @@ import type { MembershipAnswer, MembershipRequest } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';
 
-/** What a member's disk must hold, as another remembers it. */
+/**
+ * A member's Raft progress as a peer remembers it. The member's disk must contain at least this
+ * much, or it has lost data.
+ */
 export interface Remembered {
-  /** The last one in which it voted or acknowledged entries. */
+  /** The last term in which the member voted or acknowledged entries. */
   readonly term: Term;
-  /** Committed, and in its log. */
+  /** The highest committed index known to be in the member's log. */
   readonly index: Index;
-  /** It is no member any more, and will never be one again. */
+  /** True if the member has been permanently removed from the cluster. */
   readonly isRemoved?: boolean;
 }
 
-/** First on every stream, both ways; a mismatch ends the stream. */
+/**
+ * The handshake message that both sides send first on a peer stream. A mismatch closes the stream.
+ */
 export interface PeerHello {
-  /** Unset while the sender has none: the founding meeting. */
+  /** The sender's cluster epoch. Undefined during bootstrap, when it has none yet. */
   readonly history: History | undefined;
   readonly memberId: MemberId;
   readonly name: string;
   readonly protocolVersion: number;
   /**
-   * The same in all hellos of one process to one member, and told to no other: who comes with it is the process
-   * that answers at that member's address. Empty: it has none.
+   * A secret that one process sends in all its hellos to one member, and to no other. It shows that
+   * an inbound connection comes from the process that listens at the sender's address. Empty if the
+   * sender has none.
    */
   readonly proof: string;
-  /** The name that its operator gave the cluster. */
+  /** The cluster name that the sender's operator configured. */
   readonly cluster?: string | undefined;
-  /** Of the member that dialed, in the answer to it. */
+  /**
+   * Set in the response to a hello: the dialing member's progress as the responder remembers it.
+   */
   readonly remembered?: Remembered | undefined;
 }
 
-/** Commands that `from` received, in its request-number order: numbers first … first + count − 1. */
+/**
+ * Commands that a member forwards to the leader, in request number order: first … first + count −
+ * 1.
+ */
 export interface Forward {
   readonly type: 'forward';
   readonly boot: number;
@@ -44,7 +56,10 @@ export interface Forward {
   readonly batch: EntryBatch;
 }
 
-/** The leader's answer: `next` is the number it wants to see next; `accepting` false asks to wait and send again. */
+/**
+ * The leader's response to forwarded commands. `next` is the request number that it expects next.
+ * If `accepting` is false, the sender must wait and resend.
+ */
 export interface ForwardReply {
   readonly type: 'forwardReply';
   readonly boot: number;
@@ -57,62 +72,82 @@ export interface SessionEpoch {
   readonly epoch: number;
 }
 
-/** Every session tick: who was heard from, and whose connection the peer closed (repeated until resolved). */
+/**
+ * Sent to the leader on every session tick. Lists the sessions that were touched and those whose
+ * client closed its connection; the latter are repeated until resolved.
+ */
 export interface SessionReport {
   readonly type: 'sessionReport';
-  /** Rises by one with each report, and is above those of earlier boots. */
+  /**
+   * The report's sequence number. It increases by one per report and exceeds all numbers from
+   * earlier boots.
+   */
   readonly number: number;
   readonly touched: readonly SessionEpoch[];
   readonly closed: readonly SessionEpoch[];
 }
 
 /**
- * Sent once a quorum round begun after the report was recorded has completed: only then may touches
- * be acknowledged to clients (contract 5).
+ * The leader's reply to a session report. It is sent only after a quorum round that began after the
+ * report was recorded has completed. Only then may the touches be acknowledged to clients (contract
+ * 5).
  */
 export interface SessionReportReply {
   readonly type: 'sessionReportReply';
   readonly number: number;
   readonly term: Term;
-  /** When that round began: a member that has not applied so far shows what is old. */
+  /**
+   * The commit index when the quorum round began. A member that has not applied this index serves
+   * stale data.
+   */
   readonly committed: Index;
-  /** Touched in that report, but their expiry was already proposed: these are not acknowledged. */
+  /**
+   * Sessions that were touched in the report but whose expiry was already proposed. Their touches
+   * are not acknowledged.
+   */
   readonly refused: readonly SessionId[];
 }
 
-/** Boots rise by one a second; the numbers that a member gives to its messages by far fewer. */
+/**
+ * Size of the message number range per boot. The boot counter advances by one per second, and a
+ * member uses far fewer numbers than this in a second.
+ */
 const NUMBERS_PER_BOOT = 2 ** 22;
 
 /**
- * What a member counts its numbered messages from in one life: an answer to an earlier life may still be on its way, and must
- * not be taken for one to this.
+ * Returns the number at which a member starts numbering its messages in the given boot. A response
+ * meant for an earlier boot may still be in flight and must not match a new request.
  */
 export function numbersFrom(boot: number): number {
   return boot * NUMBERS_PER_BOOT;
 }
 
-/** What does not change while a member runs. */
+/** The properties of a member that stay constant while it runs. */
 export interface MemberDescription {
   readonly id: MemberId;
   readonly name: string;
   readonly pid: number;
-  /** Of its build. */
+  /** The software version of the member's build. */
   readonly version: string;
   readonly peerAddress: string;
-  /** Where clients reach it: HOST:PORT. */
+  /** The address at which clients reach the member, as HOST:PORT. */
   readonly clientAddress: string;
   readonly httpAddress: string;
   readonly peerAuth: PeerProof;
 }
 
 /**
- * Whether who comes to a member's peer port must prove to be a member, by a certificate or the join secret. `accepted`: who
- * has a proof shows it, and others are taken at their word. `unknown`: it has not been heard.
+ * Whether peers must authenticate on a member's peer port, with a certificate or the join secret.
+ * With `accepted`, peers that have a credential present it, and the others are trusted without one.
+ * `unknown` means that no status has been received from the member.
  */
 export const PEER_PROOFS = ['unknown', 'none', 'accepted', 'required'] as const;
 export type PeerProof = (typeof PEER_PROOFS)[number];
 
-/** Whoever reaches the peer port of such a member may join, and a member may do everything. `proof`: as a build says it that may be newer. */
+/**
+ * Returns whether any host that reaches the member's peer port can join the cluster, and thereby
+ * gain full access. The mode is a plain string because it may come from a newer build.
+ */
 export function isOpenToStrangers(proof: string): boolean {
   return proof !== 'required';
 }
@@ -120,18 +155,27 @@ export function isOpenToStrangers(proof: string): boolean {
 /** Gossip for `rollcall members`; about twice a second. */
 export interface MemberStatus extends MemberDescription {
   readonly type: 'status';
-  /** `quarantined`: its disk was damaged; no votes until its state is refetched. */
+  /**
+   * The member's Raft role. `quarantined` means that its disk was damaged, and it does not vote
+   * until it has refetched its state.
+   */
   readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'quarantined';
-  /** `stalled`: a write to its log has been under way too long; it does not stand for the lead. */
+  /**
+   * Disk health. `stalled` means that a log write has been pending for too long, and the member
+   * does not campaign for leadership.
+   */
   readonly disk: 'ok' | 'stalled';
-  /** Connections that may ask or be told: it wants to know at once what is committed. */
+  /**
+   * True if the member has client connections, and therefore wants to learn of new commits
+   * immediately.
+   */
   readonly hasClients: boolean;
   readonly term: Term;
   readonly commitIndex: Index;
   readonly appliedIndex: Index;
   /** The newest cluster version that its build reads and writes. */
   readonly maxSupportedVersion: number;
-  /** The slowest first. */
+  /** The services that clients poll at this member, slowest first. */
   readonly slowReaders: readonly SlowReader[];
   /** The input for the health of services; at most CALL_COUNTS_SHARED_MAX. */
   readonly callCounts: readonly CallCount[];
@@ -139,31 +183,39 @@ export interface MemberStatus extends MemberDescription {
 
 /** The calls to a service that callers reported to one member in this minute and the previous one. */
 export interface CallCount {
-  /** The full name. */
+  /** The service name, including its namespace root. */
   readonly service: string;
   readonly requests: number;
   readonly failures: number;
 }
 
-/** Who asks for a service again and again, at a door of that member. */
+/**
+ * The propagation delay of the clients that poll a service through one of a member's protocol
+ * adapters.
+ */
 export interface SlowReader {
-  /** Empty: stands for every service that is not named. */
+  /** The polled service. An empty name stands for all services that are not listed. */
   readonly service: string;
-  /** After so long he has heard of a change. */
+  /** The time after which the slowest polling client has seen a change, in milliseconds. */
   readonly needsMs: number;
 }
 
-/** What the sender's whole state comes to at a mark in the log. Said again until there is a newer one. */
+/**
+ * The digest of the sender's entire state at a digest marker in the log. It is resent until there
+ * is a newer one.
+ */
 export interface DigestReport {
   readonly type: 'digest';
-  /** How rows are written and hashed: digests of different formats say nothing about each other. */
+  /**
+   * The version of the row encoding and hash. Digests with different formats cannot be compared.
+   */
   readonly format: number;
   readonly revision: Revision;
-  /** 16 hex digits. */
+  /** The state digest, as 16 hex digits. */
   readonly digest: string;
 }
 
-/** To the leader; `number` is the asker's, for the answer. */
+/** A membership request sent to the leader. The sender chooses `number` to match the response. */
 export interface MembershipQuestion {
   readonly type: 'membership';
   readonly number: number;
@@ -176,13 +228,18 @@ export interface MembershipReply {
   readonly answer: MembershipAnswer;
 }
 
-/** A client's question about one member, from another that the client reaches. */
+/**
+ * A client request for a specific member, forwarded by the member that the client is connected to.
+ */
 export interface PassedQuestion {
-  /** As the public API has it: an `ForwardToMemberRequest`, whose answer is an `ForwardToMemberResponse`. */
+  /**
+   * The encoded `ForwardToMemberRequest` of the public API. The result is a
+   * `ForwardToMemberResponse`.
+   */
   readonly request: Uint8Array;
-  /** HOST:PORT of the client. */
+  /** The client's address, as HOST:PORT. */
   readonly client: string;
-  /** What else it has proven to be. */
+  /** The client's authenticated identities, in addition to its address. */
   readonly identities: readonly string[];
   readonly namespace: string;
 }

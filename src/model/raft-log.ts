@@ -1,14 +1,16 @@
 /**
- * What raft, storage and transport share about the log. The unit of all three is a *run*: consecutive
- * entries of one term as one buffer, so that cost is paid per run and not per operation.
+ * Raft log types shared by Raft, storage and transport. All three work on *log batches*:
+ * consecutive entries of one term in one buffer, so that overhead is paid per batch instead of per
+ * entry.
  */
 
 import type { MembershipAuditAction } from './audit-records.js';
 import type { Index, MemberId, Term } from './ids.js';
 
 /**
- * `command`: opaque entries for the state machine. `noop` and `configuration` runs hold exactly one
- * entry each (a no-op's is empty; a configuration's is `encodeConfiguration`).
+ * The kind of entries in a log batch. A `command` batch holds opaque entries for the state machine.
+ * A `noop` batch holds one empty entry, and a `configuration` batch holds one entry written by
+ * `encodeConfiguration`.
  */
 export type RunKind = 'command' | 'noop' | 'configuration';
 
@@ -23,71 +25,92 @@ export interface Run {
   readonly kind: RunKind;
   readonly term: Term;
   readonly first: Index;
-  /** Milliseconds since 1970, stamped by the leader: max(previous run's, its wall clock). For ctime and mtime only. */
+  /**
+   * The leader's timestamp in Unix milliseconds: the maximum of the previous batch's time and its
+   * wall clock. Used only for ctime and mtime.
+   */
   readonly time: number;
   readonly count: number;
   readonly offsets: Uint32Array;
   readonly bytes: Uint8Array;
 }
 
-/** A run before the leader gives it a place in the log. */
+/** A batch of entries to which the leader has not yet assigned log indexes. */
 export interface EntryBatch {
   readonly count: number;
   readonly offsets: Uint32Array;
   readonly bytes: Uint8Array;
 }
 
-/** Durable before any message that depends on it leaves (thesis figure 3.1). */
+/**
+ * Raft's persistent state. It must be durable before any message that depends on it is sent (thesis
+ * figure 3.1).
+ */
 export interface HardState {
   readonly term: Term;
   readonly votedFor: MemberId | undefined;
-  /** A hint that saves work at start; never ahead of what is committed. */
+  /** A commit index hint that speeds up startup. It never exceeds the true commit index. */
   readonly commitIndex: Index;
 }
 
 export interface ConfiguredMember {
   readonly id: MemberId;
   readonly name: string;
-  /** HOST:PORT where other members reach it. */
+  /** The address at which other members reach this member, as HOST:PORT. */
   readonly peerAddress: string;
 }
 
-/** A change of who the members are. */
+/** The audit record of a membership change. */
 export interface MembershipAct {
   readonly action: MembershipAuditAction;
   /** The member's name, or the number of voters. */
   readonly subject: string;
-  /** The operator, or the member that did it by itself: "as member:NAME". */
+  /** The actor: an operator, or "as member:NAME" if a member made the change automatically. */
   readonly actor: string;
   readonly reason: string;
 }
 
-/** Who counts. The only source of truth for membership (build rule R27). */
+/**
+ * The Raft membership configuration. It is the only source of truth for membership (build rule
+ * R27).
+ */
 export interface Configuration {
   readonly voters: readonly ConfiguredMember[];
   readonly learners: readonly ConfiguredMember[];
-  /** Ids that were members and never are again, oldest first; undefined: none. */
+  /** The ids of permanently removed members, oldest first. Undefined if there are none. */
   readonly removed?: readonly MemberId[];
-  /** Names that an operator removed: nobody joins under them until one adds them again. */
+  /**
+   * The names of members that an operator removed. No member can join under such a name until an
+   * operator adds it again.
+   */
   readonly barred?: readonly string[];
-  /** How many are to vote: the leader brings it about. Undefined: nobody has said, and an odd number is kept. */
+  /**
+   * The target number of voters, which the leader converges to. If undefined, the leader keeps the
+   * voter count odd.
+   */
   readonly target?: number;
-  /** What made it this one, for the audit. */
+  /** The change that produced this configuration, for the audit log. */
   readonly act?: MembershipAct;
-  /** Of a newer build, and kept as it is: nobody is known from it, and a member does not go on with it. */
+  /**
+   * The raw bytes of a configuration written by a newer build, preserved unchanged. Its members are
+   * unknown, and a member that encounters it stops.
+   */
   readonly unread?: { readonly version: number; readonly bytes: Uint8Array };
 }
 
-/** The log up to `index` is replaced by the state at `index`. */
+/** Snapshot metadata. The state at `index` replaces the log up to and including `index`. */
 export interface SnapshotMeta {
   readonly index: Index;
   readonly term: Term;
   readonly configuration: Configuration;
 }
 
-/** One write to the log on disk, made durable as a whole, in the order given: truncate, runs, hard state. */
+/**
+ * One atomic, durable write to the on-disk log. It is applied in this order: truncation, log
+ * batches, hard state.
+ */
 export interface LogWrite {
-  /** Entries at and above this index are cut first (a term conflict). */
+  /** Entries at and above this index are truncated first, to resolve a term conflict. */
   readonly truncateFrom?: Index;
   readonly runs: readonly Run[];
   readonly hardState?: HardState;
@@ -96,13 +119,20 @@ export interface LogWrite {
 /** A row of a checkpoint, as stored. Keys are not empty and sort by their bytes. */
 export type CheckpointRow = readonly [key: Uint8Array, value: Uint8Array];
 
-/** What a checkpoint says of itself; one atomic batch with its rows (build rule R21). */
+/**
+ * Checkpoint metadata. It is written in one atomic batch with the checkpoint's rows (build rule
+ * R21).
+ */
 export interface CheckpointMeta {
   readonly snapshot: SnapshotMeta;
-  /** Over all rows, by the state machine; kept and returned by the store, never computed there. */
+  /**
+   * The state machine's digest of all rows. The store saves and returns it, but never computes it.
+   */
   readonly digest: string;
-  /** Milliseconds since 1970, the writer's clock: for people. */
+  /**
+   * When the checkpoint was written, in Unix milliseconds by the writer's clock. For display only.
+   */
   readonly time: number;
-  /** The cluster version that one must know to read it. */
+  /** The cluster version required to read this checkpoint. */
   readonly formatVersion: number;
 }

@@ -1,6 +1,6 @@
 /**
- * Raft's messages between members, as plain data. They may be lost, repeated and reordered; every
- * one carries the sender's term. Encoded by `codec/peer.ts`.
+ * Raft messages between members, as plain data. They may be lost, duplicated and reordered, and
+ * each carries the sender's term. They are encoded by `codec/peer.ts`.
  */
 import type { Index, MemberId, Term } from './ids.js';
 import type { Run, SnapshotMeta } from './raft-log.js';
@@ -8,17 +8,26 @@ import type { Run, SnapshotMeta } from './raft-log.js';
 interface Addressed {
   readonly from: MemberId;
   readonly to: MemberId;
-  /** The sender's term, but for a pre-vote request (the term it would campaign at) and a granted pre-vote (echoed). */
+  /**
+   * The sender's term. A pre-vote request instead carries the term that the sender would campaign
+   * in, and a granted pre-vote echoes that term.
+   */
   readonly term: Term;
 }
 
 export interface VoteRequest extends Addressed {
   readonly type: 'voteRequest';
-  /** Thesis 9.6: asks whether a campaign could succeed, changing nothing. */
+  /**
+   * True for a pre-vote (thesis 9.6), which checks whether an election could succeed without
+   * changing any state.
+   */
   readonly pre: boolean;
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** Campaign ordered by the leader (thesis 3.10): stickiness does not apply. */
+  /**
+   * True for an election triggered by a leadership transfer (thesis 3.10). Leader stickiness does
+   * not apply to it.
+   */
   readonly transfer: boolean;
 }
 
@@ -34,22 +43,34 @@ export interface Append extends Addressed {
   readonly prevTerm: Term;
   readonly runs: readonly Run[];
   readonly commitIndex: Index;
-  /** Highest read round begun; an answer confirms leadership for all rounds up to it. */
+  /**
+   * The latest ReadIndex round that the leader has started. A response confirms its leadership for
+   * all rounds up to this one.
+   */
   readonly round: number;
 }
 
 export interface AppendResponse extends Addressed {
   readonly type: 'appendResponse';
   readonly accepted: boolean;
-  /** Accepted: highest index known equal and durable. Refused: the prevIndex that was refused. */
+  /**
+   * If accepted, the highest index known to match and be durable. If rejected, the `prevIndex` of
+   * the rejected append.
+   */
   readonly index: Index;
-  /** Refused: where to try next (last index, or end of the conflicting term), and its term. */
+  /**
+   * If rejected, the index that the leader should try next: the follower's last index, or the end
+   * of the conflicting term. `hintTerm` is its term.
+   */
   readonly hintIndex: Index;
   readonly hintTerm: Term;
   readonly round: number;
 }
 
-/** Everything up to this entry is committed. Answered only by who has another entry there, or none: as a refused append. */
+/**
+ * Announces that all entries up to `index` are committed. A follower responds only if its entry
+ * there is different or missing, and then with a rejected append response.
+ */
 export interface Commit extends Addressed {
   readonly type: 'commit';
   readonly index: Index;
@@ -58,7 +79,7 @@ export interface Commit extends Addressed {
 
 export interface Heartbeat extends Addressed {
   readonly type: 'heartbeat';
-  /** Never above what the receiver is known to match. */
+  /** The leader's commit index, capped at the receiver's match index. */
   readonly commitIndex: Index;
   readonly round: number;
 }
@@ -68,7 +89,7 @@ export interface HeartbeatResponse extends Addressed {
   readonly round: number;
 }
 
-/** A follower asks for a read index; `id` is fresh per attempt (build rule R8). */
+/** A follower's request for a read index. Each attempt uses a new `id` (build rule R8). */
 export interface ReadRequest extends Addressed {
   readonly type: 'readRequest';
   readonly id: number;
@@ -80,7 +101,10 @@ export interface ReadResponse extends Addressed {
   readonly index: Index;
 }
 
-/** The follower's log cannot be mended from the leader's: fetch the state, out of band, then report an AppendResponse. */
+/**
+ * Tells a follower that it cannot catch up from the leader's log. The follower fetches a snapshot
+ * out of band and then sends an `AppendResponse`.
+ */
 export interface InstallSnapshot extends Addressed {
   readonly type: 'installSnapshot';
   readonly snapshot: SnapshotMeta;

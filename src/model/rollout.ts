@@ -1,30 +1,36 @@
-/** A new version of a service that gets its users step by step. */
+/**
+ * Types for progressive rollouts, which shift users to a new version of a service step by step. The
+ * state `returned` means rolled back.
+ */
 import type { Split } from './split.js';
 
 export type RolloutState = 'running' | 'paused' | 'done' | 'returned';
 
 export interface Rollout {
-  /** As it has set it. */
+  /** The traffic split that the rollout last set. */
   readonly split: Split;
   readonly state: RolloutState;
-  /** Per cent of the users; they rise. */
+  /** The percentage of users on the new version at each step, in ascending order. */
   readonly steps: readonly number[];
-  /** How long it stays at each step at least. */
+  /** Minimum duration of each step, in milliseconds. */
   readonly everyMs: number;
-  /** When it came to where it is, milliseconds since 1970. */
+  /** When the rollout entered its current step or state, in Unix milliseconds. */
   readonly since: number;
   /** The results of the old version before the current step. */
   readonly baseline: Baseline;
   readonly limits: RolloutLimits;
   /** Whether each step needs a successful `--verify` command. The command is never stored. */
   readonly requiresVerify: boolean;
-  /** Why it returned; otherwise empty. */
+  /** Why the rollout was rolled back. Empty otherwise. */
   readonly reason: string;
 }
 
-/** How much worse than the old version the new one may be. */
+/** Rollback thresholds: how much worse than the old version the new version may perform. */
 export interface RolloutLimits {
-  /** The median must reach both this multiple of the old one and `latencyIncreaseMs` above it. */
+  /**
+   * Latency threshold. The new version fails if its median latency reaches this multiple of the old
+   * median and also exceeds it by `latencyIncreaseMs`.
+   */
   readonly latencyRatio: number | 'off';
   readonly latencyIncreaseMs: number;
   /** The increase in the share of 4xx responses, in percentage points. */
@@ -41,7 +47,7 @@ export interface CallSummary {
 
 /** The reference for a step in which the old version receives few requests, or none. */
 export interface Baseline {
-  /** Applies to the identities that have no entry of their own. */
+  /** The baseline for identities that have no entry in `byIdentity`. */
   readonly shared: CallSummary;
   readonly byIdentity: readonly (CallSummary & { readonly identityHash: number })[];
   /** How many identities are expected to report; 0 if unknown. */

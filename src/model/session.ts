@@ -1,25 +1,27 @@
-/** A session as operators see it. */
+/** Session details as reported to operators. */
 import type { MemberId, Revision, SessionId } from './ids.js';
 
 export interface SessionInfo {
   readonly id: SessionId;
   readonly timeoutMs: number;
-  /** 0: none. */
+  /** The grace period after a disconnect, in milliseconds. 0 means none. */
   readonly graceMs: number;
   readonly epoch: number;
-  /** Its connection was closed by its side; it ends after its grace. */
+  /** True if the client closed its connection. The session then expires after its grace period. */
   readonly detached: boolean;
   readonly lastSeq: number;
-  /** Of its latest attach or change. */
+  /** The revision of the session's latest attach or write. */
   readonly lastRevision: Revision;
   readonly ephemeralCount: number;
-  /** What the client said of itself when it opened; for people. */
+  /** The human-readable label that the client supplied when it opened the session. */
   readonly label: string;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** When the session was opened, in Unix milliseconds by the leader's clock. */
   readonly openedTime: number;
-  /** The member through which it attached last. */
+  /** The member that the session last attached to. */
   readonly member: MemberId;
-  /** Nobody speaks for it: it keeps suspects. */
+  /**
+   * True for a placeholder session, which has no client and owns the nodes of suspect instances.
+   */
   readonly isKeeper: boolean;
 }
 

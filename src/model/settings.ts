@@ -1,22 +1,28 @@
 /**
- * What a service says to all of its callers. Stored as JSON in the data of `/services/<service>`
- * (`codec/settings.ts`); its version is that node's.
+ * Per-service settings that apply to all callers of the service. They are stored as JSON in the
+ * node `/services/<service>` (`codec/settings.ts`) and share that node's version.
  */
 export interface ServiceSettings {
-  /** Name of the balancing policy that callers use unless their code says otherwise; empty: theirs. */
+  /**
+   * The load balancing policy that callers use unless their code sets one. Empty leaves the choice
+   * to the callers.
+   */
   readonly policy: string;
   /**
    * The protection threshold: while fewer than this percentage of the healthy and suspect instances
    * are healthy, suspects are served too. 0: unset.
    */
   readonly minimumHealthy: number;
-  /** Settings of balancing by name (`codec/balancing-fields.ts`), and whatever begins with `x-`. */
+  /**
+   * Load balancing settings by name (`codec/balancing-fields.ts`), plus custom fields with the
+   * prefix `x-`.
+   */
   readonly fields: Readonly<Record<string, string>>;
 }
 
 export const NO_SETTINGS: ServiceSettings = { policy: '', minimumHealthy: 0, fields: {} };
 
-/** Policies that the SDK has. */
+/** The load balancing policies that the SDK implements. */
 export const POLICY_NAMES = [
   'p2c',
   'p2c-ewma',
@@ -29,8 +35,13 @@ export const POLICY_NAMES = [
 
 export type PolicyName = (typeof POLICY_NAMES)[number];
 
-/** Those that send equal keys to the same instance, from whichever caller. */
+/**
+ * The consistent hashing policies, with which all callers send the same key to the same instance.
+ */
 export const KEYED_POLICIES: readonly string[] = ['ring-hash', 'rendezvous'] satisfies PolicyName[];
 
-/** What a service may name: those, and the one that only channels of grpc-js have. */
+/**
+ * The policies that service settings may name: the SDK's policies, plus `pick-first`, which only
+ * grpc-js channels support.
+ */
 export const SERVICE_POLICIES: readonly string[] = [...POLICY_NAMES, 'pick-first'];

@@ -1,35 +1,39 @@
-/** Who watches services through a member, and whether what they know is current. */
+/**
+ * Types that describe the clients that watch services through a member, and whether their views are
+ * up to date.
+ */
 import type { SessionId } from './ids.js';
 
 /**
- * `current`: told of every change at once. `behind`: it does not keep up, and reads on later. `stale`: it was told that
- * no leader stands behind this member.
+ * How up to date a subscriber is. `current`: it receives every change immediately. `behind`: it
+ * cannot keep up and catches up later. `stale`: it was notified that its member has lost contact
+ * with the leader.
  */
 export type CallerState = 'stale' | 'behind' | 'current';
 
 export interface CallerCounts extends Readonly<Record<CallerState, number>> {
-  /** Longest time that one of them has been behind; 0: none is. */
+  /** The longest time that any subscriber has been behind, in milliseconds. 0 if none is behind. */
   readonly behindMs: number;
 }
 
 /** A connection that watches services through this member. */
 export interface Caller {
-  /** Who is behind the connection: its address, and what it has proven to be. */
+  /** The client's IP address and authenticated identities. */
   readonly identities: readonly string[];
-  /** NO_SESSION: it speaks for none. */
+  /** The session attached to the connection, or NO_SESSION if there is none. */
   readonly session: SessionId;
-  /** What it said of itself when it opened that session. */
+  /** The label that the client supplied when it opened its session. */
   readonly label: string;
   readonly state: CallerState;
   readonly behindMs: number;
   /** The first few services that it watches. */
   readonly services: readonly string[];
-  /** Watches of services. */
+  /** The number of service watches on the connection. */
   readonly watches: number;
 }
 
 export interface CallersPage {
   readonly counts: CallerCounts;
-  /** The worst off first, as many as were asked for. */
+  /** The subscribers, most out of date first, up to the requested limit. */
   readonly callers: readonly Caller[];
 }

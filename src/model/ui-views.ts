@@ -1,37 +1,49 @@
 /**
- * What the page shows: each view whole, as a member makes it and a browser draws it. A member sends a view again when it has changed, so
- * the page keeps no state of its own but the place where somebody is. Times are milliseconds since 1970, latencies milliseconds.
+ * View models of the web UI. A member builds each complete view and the browser renders it. The
+ * member resends a view when it changes, so the browser keeps no state except the current route.
+ * Times are Unix milliseconds and latencies are milliseconds.
  */
 
 import type { Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
 
-/** Beside every view: through whom it is seen, and what whoever looks may do. */
+/** Metadata sent with every view: the member that serves it and the viewer's permissions. */
 export interface Frame {
-  /** As its operator calls the cluster; "rollcall" where he gave it no name. */
+  /** The configured cluster name, or "rollcall" if none was set. */
   readonly cluster: string;
-  /** Random, the same at all members for as long as the cluster lives. */
+  /** The cluster ID. It is the same on all members and never changes. */
   readonly clusterId: string;
   readonly namespace: string;
-  /** The member that answers, and where the page stands at the others. */
+  /**
+   * The name of the member that serves the view. `others` lists the web UI URLs of the other
+   * members.
+   */
   readonly member: string;
   readonly others: readonly { readonly name: string; readonly url: string }[];
-  /** Of the member's clock, when it made the view. */
+  /** When the view was built, by the member's clock. */
   readonly time: number;
   readonly revision: number;
-  /** Since when the member has had no leader; 0: it has one. */
+  /** When the member lost its leader, or 0 if it has one. */
   readonly leaderlessSince: number;
-  /** How somebody is known, as "token:ann"; empty: nobody asked who he is. */
+  /**
+   * The viewer's identity, such as "token:ann". Empty if the viewer did not have to authenticate.
+   */
   readonly who: string;
-  /** With what this view shows. */
+  /** The viewer's permissions on the resources in this view. */
   readonly may: {
-    /** Drain, take off, end sessions. */
+    /** Whether the viewer may drain and deregister instances and revoke sessions. */
     readonly operate: boolean;
     readonly write: boolean;
-    /** Where there are no rules, values are shown on the member's own machine only. */
+    /**
+     * Whether the viewer may read node values. Without access rules, values are displayed only to
+     * viewers on the member's own machine.
+     */
     readonly readValues: boolean;
   };
-  /** Whoever reaches the cluster may change everything. */
+  /**
+   * True if access control is off, so that any client that reaches the cluster can change
+   * everything.
+   */
   readonly isOpen: boolean;
 }
 
@@ -40,16 +52,16 @@ interface Framed {
 }
 
 export interface Problem {
-  /** broken: somebody is hurt now. risk: the next fault will hurt. */
+  /** The severity. `broken`: users are affected now. `risk`: the next failure will affect them. */
   readonly level: 'broken' | 'risk';
-  /** A word in capitals, as SHORT, NO LEADER, LOST, SUSPECT, FAILING, SLOW, RISK. */
+  /** An uppercase badge label, such as SHORT, NO LEADER, LOST, SUSPECT, FAILING, SLOW or RISK. */
   readonly word: string;
-  /** "web has 9 of 12 instances UP" */
+  /** A description of the issue, such as "web has 9 of 12 instances UP". */
   readonly text: string;
   readonly since: number;
-  /** Where its cause is seen: a place of the page, as "services/web?tab=left". */
+  /** The UI route that shows the cause of the issue, such as "services/web?tab=left". */
   readonly cause: string;
-  /** The words of that link: "Who left, and why". */
+  /** The label of the link to the cause. */
   readonly causeText: string;
 }
 
@@ -62,76 +74,94 @@ export interface Counts {
   readonly missing: number;
 }
 
-/** As callers tell all members, of the last minute or two. */
+/**
+ * Call statistics for the last one to two minutes, aggregated from callers' reports to all members.
+ */
 export interface Calls {
   readonly perSecond: number;
   readonly failures: number;
-  /** Of all requests, 0 to 1. */
+  /** The fraction of requests that failed, from 0 to 1. */
   readonly failedShare: number;
   readonly medianMs: number;
   readonly p99Ms: number;
   readonly maxMs: number;
-  /** That tell; of all services together: those of the one that has most. */
+  /**
+   * The number of reporting callers. For the total of all services, the highest count of any one
+   * service.
+   */
   readonly callers: number;
 }
 
-/** One line of what has happened. */
+/** One row of the event list. */
 export interface Happening {
-  /** A key that stays the same, for lists. */
+  /** A stable key for rendering lists. */
   readonly id: string;
   readonly time: number;
   /**
-   * As `rollcall events` has it: joined, lost, left, replaced, suspect; leader, start, warning, error; and of people: drain, undrain,
-   * deregister, revoke, settings, change (of a value), delete, access, …
+   * The event kind, as in `rollcall events`. Instance events: joined, lost, left, replaced,
+   * suspect. Member events: leader, start, warning, error. Operator actions: drain, undrain,
+   * deregister, revoke, settings, change (of a value), delete, access and others.
    */
   readonly kind: string;
-  /** "3 instances: all of host7; disconnected; web" */
+  /** A summary of the event, such as "3 instances: all of host7; disconnected; web". */
   readonly text: string;
-  /** Who did it, and why; empty: nobody's act. */
+  /** The actor of an operator action; the next field is the reason. Empty for automatic events. */
   readonly who: string;
   readonly why: string;
-  /** Where more is seen, a place of the page; empty: nowhere. */
+  /** The UI route with more details. Empty if there is none. */
   readonly place: string;
 }
 
 export interface NowView extends Framed {
-  /** The worst first, at most 50; empty: all is well. */
+  /** Up to 50 health issues, most severe first. Empty if everything is healthy. */
   readonly problems: readonly Problem[];
   readonly problemsInAll: number;
   readonly services: number;
   readonly counts: Counts;
-  /** Undefined: no caller reports. */
+  /** Call statistics across all services. Undefined if no caller reports any. */
   readonly calls?: Calls;
-  /** Members that did not say how calls go: what callers told them is missing. */
+  /**
+   * Members that did not return call statistics. The calls reported to them are missing from the
+   * totals.
+   */
   readonly callsSilent: readonly string[];
-  /** "The cluster survives the loss of one.", "One more loss stops writes."; empty: he who looks may not know. */
+  /**
+   * A sentence that states the cluster's failure tolerance. Empty if the viewer is not permitted to
+   * see it.
+   */
   readonly survival: string;
-  /** Of the last 15 minutes, newest first, at most 50. */
+  /** Up to 50 events of the last 15 minutes, newest first. */
   readonly happenings: readonly Happening[];
-  /** What cannot be seen by whoever looks, and who sees it, in a sentence; empty: everything is shown. */
+  /**
+   * A sentence that says what is hidden from the viewer and which role can see it. Empty if nothing
+   * is hidden.
+   */
   readonly unseen: string;
 }
 
 export interface ServiceRow extends Counts, ServiceHealth {
   readonly name: string;
   readonly instances: number;
-  /** 0: nobody has said how many are to be UP. */
+  /** The expected number of UP instances, or 0 if none is configured. */
   readonly expected: number;
-  /** Since when it has these counts; 0: nobody was ever there. */
+  /** When the instance counts last changed, or 0 if the service never had an instance. */
   readonly since: number;
   readonly calls?: Calls;
-  /** The reason for its health as text; empty if there is nothing to report. */
+  /** The reason for the service's health status, as text. Empty if there is nothing to report. */
   readonly reasonText: string;
 }
 
-/** Query: find, problems=true, order (problems, name, calls, failed), from. */
+/**
+ * The service list view. Query parameters: `find`, `problems=true`, `order` (problems, name, calls,
+ * failed) and `from`.
+ */
 export interface ServicesView extends Framed {
-  /** At most 200. */
+  /** The matching services, at most 200. */
   readonly rows: readonly ServiceRow[];
-  /** Of how many that match, and that are there. */
+  /** The number of services that match the query. `all` is the total number of services. */
   readonly matching: number;
   readonly all: number;
-  /** When nothing matches: names that are near. */
+  /** Similar service names to suggest when nothing matches. */
   readonly closest: readonly string[];
 }
 
@@ -140,9 +170,9 @@ export interface InstanceRow
   readonly isSuspect: boolean;
   readonly version: string;
   readonly joined: number;
-  /** 0: it is static. */
+  /** The owning session's id, or 0 for a static instance. */
   readonly session: number;
-  /** An operator's word, when one stands. `until` 0: until lifted. */
+  /** The operator override in force, if any. An `until` of 0 means that it never expires. */
   readonly override?: {
     readonly action: 'drain' | 'deregister';
     readonly until: number;
@@ -157,49 +187,52 @@ export interface GoneRow {
   readonly address: string;
   readonly port: number;
   readonly time: number;
-  /** disconnected, expired, closed, … */
+  /** The departure reason, such as `disconnected`, `expired` or `closed`. */
   readonly reason: string;
-  /** The same in a sentence, with what to do. */
+  /** The departure reason as a sentence, with a hint on what to do. */
   readonly text: string;
   readonly who: string;
-  /** It has come again, and is on the roll. */
+  /** True if the instance has registered again. */
   readonly isBack: boolean;
 }
 
-/** Query: find, state, tag, zone, from. */
+/** The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone` and `from`. */
 export interface ServiceView extends Framed {
   readonly service: ServiceRow;
-  /** At most 200, those with a problem first, else by id. */
+  /** Up to 200 instances. Unhealthy instances come first, and the rest are sorted by id. */
   readonly instances: readonly InstanceRow[];
   readonly matching: number;
-  /** Of the last 15 minutes, newest first, each once. */
+  /** The instances that departed in the last 15 minutes, newest first, each listed once. */
   readonly gone: readonly GoneRow[];
-  /** At most 200, the worst off first. */
+  /** Up to 200 clients that watch the service, most out of date first. */
   readonly callers: readonly {
     readonly name: string;
     readonly address: string;
-    /** What it knows is old. */
+    /** True if the client's view of the service is out of date. */
     readonly isBehind: boolean;
   }[];
-  /** As in NowView. */
+  /** Members that did not return call statistics. */
   readonly callsSilent: readonly string[];
-  /** Members that did not say who calls. */
+  /** Members that did not return their list of subscribers. */
   readonly silent: readonly string[];
-  /** As in NowView, of its callers. */
+  /** A sentence that says why the callers are hidden from the viewer. Empty if they are visible. */
   readonly unseen: string;
-  /** Its settings as JSON text, as `rollcall services show` has them. */
+  /** The service's settings as JSON text, as `rollcall services show` prints them. */
   readonly settings: string;
-  /** Where its rollout stands, and since when. */
+  /** The status of the service's rollout, and when it reached that status. */
   readonly rollout?: {
     readonly text: string;
     readonly since: number;
-    /** The results of both versions, and what blocks a promotion. Empty once it is over. */
+    /**
+     * The call results of both versions, and what blocks a promotion. Empty once the rollout has
+     * finished.
+     */
     readonly details: readonly string[];
   };
 }
 
 export interface ValueVersion {
-  /** Revision that wrote it: what `restore` names. */
+  /** The revision that wrote this value. A restore identifies the value by it. */
   readonly revision: number;
   readonly version: number;
   readonly time: number;
@@ -208,20 +241,28 @@ export interface ValueVersion {
   readonly bytes: number;
 }
 
-/** Query: path, or find with a part of a name or, below `path`, of a value; after: the last path that was shown. */
+/**
+ * The tree browser view. Query parameters: `path`; `find`, a substring of a name or of a value
+ * below `path`; and `after`, the last path of the previous page.
+ */
 export interface ValuesView extends Framed {
   readonly path: string;
-  /** Undefined: there is no such node, or it may not be known. */
+  /**
+   * The node's current value. Undefined if the node does not exist or is hidden from the viewer.
+   */
   readonly value?: ValueVersion & {
     readonly kind: string;
-    /** Undefined: it is no text, may not be read, or is longer than 64 KiB: the API gives its bytes. */
+    /**
+     * The value as text. Undefined if it is binary, not readable by the viewer, or larger than 64
+     * KiB. The API returns the raw bytes.
+     */
     readonly text?: string;
     readonly mayRead: boolean;
     readonly mayWrite: boolean;
   };
-  /** Newest first; the first is what stands now. */
+  /** The value history, newest first. The first entry is the current value. */
   readonly history: readonly ValueVersion[];
-  /** Names of nodes below, or with `find` whole paths: at most 200. */
+  /** Up to 200 child names, or full paths of the matches if `find` is set. */
   readonly children: readonly {
     readonly path: string;
     readonly children: number;
@@ -230,29 +271,32 @@ export interface ValuesView extends Framed {
   readonly hasMore: boolean;
 }
 
-/** Query: kind (people, instances, members), find, before (a time). At most 200 at once. */
+/**
+ * The event list view, with up to 200 events per page. Query parameters: `kind` (people, instances,
+ * members), `find`, and `before` (a time).
+ */
 export interface EventsView extends Framed {
   readonly happenings: readonly Happening[];
-  /** Members that did not answer. */
+  /** Members that did not respond. */
   readonly silent: readonly string[];
-  /** All that answered have seen everything since then. */
+  /** The time since which all responding members have a complete record of events. */
   readonly since: number;
   readonly hasMore: boolean;
-  /** As in NowView. */
+  /** A sentence that says which events are hidden from the viewer. Empty if none are. */
   readonly unseen: string;
 }
 
 export interface MemberRow {
   readonly name: string;
   readonly address: string;
-  /** "leader", "follows r1", "no answer" */
+  /** The member's role as display text, such as "leader" or "follows r1". */
   readonly role: string;
   readonly isWell: boolean;
-  /** It does not answer: somebody should look at its machine. */
+  /** True if the member is unreachable, so that an operator should check its machine. */
   readonly isAbsent: boolean;
   readonly trouble: string;
   readonly version: string;
-  /** Changes that it has not applied yet; undefined: nobody knows. */
+  /** The number of changes that the member has not applied yet. Undefined if unknown. */
   readonly behind?: number;
 }
 
@@ -261,39 +305,44 @@ export interface ClusterView extends Framed {
   readonly survival: string;
   /** Which tokens expire soon, and what to do. Absent if the viewer may see none. */
   readonly tokenWarning?: string;
-  /** At most 200, the oldest first. */
+  /** Up to 200 sessions, oldest first. */
   readonly sessions: readonly {
     readonly id: number;
-    /** As the command line writes it: 0x14c. */
+    /** The session id as the CLI formats it, such as 0x14c. */
     readonly name: string;
-    /** What its client says of itself. */
+    /** The label that the session's client supplied. */
     readonly label: string;
-    /** Member through which it is attached. */
+    /** The member that the session is attached to. */
     readonly member: string;
     readonly nodes: number;
     readonly opened: number;
-    /** Its connection is closed: it ends soon. */
+    /** True if the client closed its connection, so that the session expires soon. */
     readonly isDetached: boolean;
   }[];
   readonly sessionsInAll: number;
-  /** As in NowView, of sessions. */
+  /**
+   * A sentence that says why the sessions are hidden from the viewer. Empty if they are visible.
+   */
   readonly unseen: string;
   readonly nodes: number;
   readonly watches: number;
 }
 
-/** Query: text, a part of a name, a host or a port. What there is much of comes cut short. */
+/**
+ * Global search results. The query parameter `text` is a substring of a name, host or port. Long
+ * result lists are truncated.
+ */
 export interface FindView extends Framed {
   readonly services: readonly ServiceRow[];
   readonly instances: readonly { readonly service: string; readonly id: string }[];
-  /** Who has left and is not back, the latest first. */
+  /** Matching instances that departed and have not registered again, most recent first. */
   readonly gone: readonly (GoneRow & { readonly service: string })[];
-  /** Paths. */
+  /** The paths of matching nodes. */
   readonly values: readonly string[];
   readonly happenings: readonly Happening[];
 }
 
-/** By the name under which each is asked for: GET ui/views/NAME. */
+/** Maps each view name, as used in GET ui/views/NAME, to its view model. */
 export interface Views {
   readonly overview: NowView;
   readonly services: ServicesView;

@@ -1,7 +1,8 @@
 /**
- * The doors of a member: all places where it listens. Its settings and flags, `config check`, what it says when it is
- * ready, and local clusters follow from this list. A new door is a folder beside this file, an entry
- * here, and its document. Importing the list loads none of them.
+ * Defines all listeners of a member. The member's settings and flags, `config check`, the ready
+ * message and local clusters are derived from this list. To add a protocol adapter, add a directory
+ * next to this file, an entry here, and its documentation. Importing this list loads none of the
+ * adapters.
  */
 
 import { parseDuration } from '../lib/duration.js';
@@ -10,36 +11,49 @@ import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../model/limits.
 import { namespaceProblem } from '../model/namespace.js';
 import type { DoorOpener } from '../server/protocol.js';
 
-/** What an operator may say of a door for guests besides its port. The door reads the text by itself. */
+/**
+ * A setting of an optional listener, other than its port. The adapter parses the raw text itself.
+ */
 export interface DoorSetting {
-  /** It is called after its door: `--zookeeper-namespace`. */
+  /**
+   * The setting's name. The flag is prefixed with the listener's name, as in
+   * `--zookeeper-namespace`.
+   */
   readonly name: string;
-  /** What stands for its value in `--help`. */
+  /** The placeholder for the value in `--help`. */
   readonly value: string;
   readonly purpose: string;
-  /** What is said of a text that will not do. */
+  /** The error message for an invalid value. */
   readonly rule: string;
   readonly isValid: (text: string) => boolean;
 }
 
 export interface Door {
-  /** Its settings are called after it: `--http-port`. */
+  /** The listener's name, which prefixes its flags, as in `--http-port`. */
   readonly name: string;
-  /** Where it listens unless told otherwise. */
+  /** The default port. */
   readonly port: number;
-  /** What the port is for, in `--help`. */
+  /** The description of the port in `--help`. */
   readonly purpose: string;
-  /** Who comes in by a door that stays closed until `--NAME` asks for it. Left out: it is always open. */
+  /**
+   * Describes the clients of an optional listener, which is disabled unless `--NAME` is given.
+   * Absent for listeners that are always enabled.
+   */
   readonly guests?: string;
-  /** Of a door for guests. One called `namespace` puts all of them in one: their protocol has no word for it. */
+  /**
+   * Extra settings of an optional listener. A setting named `namespace` puts all its clients in one
+   * namespace, for protocols that cannot specify one.
+   */
   readonly settings?: readonly DoorSetting[];
-  /** It says that the member is ready, so the others open before it. */
+  /** Set for the listener that reports readiness, so that all others start before it. */
   readonly isLast?: true;
-  /** Left out: the member opens it by itself, before it knows its cluster. */
+  /**
+   * Loads the adapter. Absent if the member opens the listener itself, before it knows its cluster.
+   */
   readonly load?: () => Promise<DoorOpener>;
 }
 
-/** For a door whose protocol has no word for it. */
+/** Creates the `namespace` setting for a protocol that has no concept of namespaces. */
 function namespaceOf(guests: string): DoorSetting {
   return {
     name: 'namespace',
@@ -148,5 +162,5 @@ export const DOORS: readonly Door[] = [
   },
 ];
 
-/** Those that open when they are asked for. */
+/** The listeners that are disabled by default and enabled by a flag. */
 export const GUEST_DOORS = DOORS.filter(({ guests }) => guests !== undefined);

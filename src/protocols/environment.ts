@@ -1,16 +1,16 @@
 /**
- * What a door takes from outside of itself. Twins in virtual time let a whole cluster run in one thread. Sockets are no part
- * of it.
+ * The clock and randomness that a protocol adapter depends on. Fakes in virtual time let a whole
+ * cluster run in one thread. Sockets are not included.
  */
 import { randomBytes } from 'node:crypto';
 import type { Time } from '../lib/environment.js';
 
 export interface Ports extends Time {
-  /** Bytes that nobody guesses. */
+  /** Returns cryptographically secure random bytes. */
   entropy(count: number): Uint8Array;
 }
 
-/** The ports of an adapter that runs on the member's clock. */
+/** Creates the environment for an adapter that runs on the member's clock. */
 export function portsOf(time: Time): Ports {
   return {
     nowMs: time.nowMs.bind(time),

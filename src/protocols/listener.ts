@@ -1,6 +1,7 @@
 /**
- * Where clients of a door come in. Each connection is counted and measured, or turned away when the member has as many as it
- * may. One whose client may do nothing here has a place until somebody else wants it.
+ * The shared client listener of the protocol adapters. Each connection is counted and measured, or
+ * rejected if the member is at its connection limit. An unauthorized client keeps its slot only
+ * until another connection needs it.
  */
 
 import type { Socket } from 'node:net';
@@ -13,28 +14,37 @@ import type { DoorContext } from '../server/protocol.js';
 import { Entrance, type EntranceTerms, type Guest } from './tls-mux.js';
 
 export interface Client extends Guest {
-  /** He may do something here: his connection does not give way to others any more. False: he has too many already. */
+  /**
+   * Marks the client as authorized, which protects its connection from eviction. Returns false if
+   * the client already has too many connections.
+   */
   readonly keep: (identities: readonly string[]) => boolean;
 }
 
 export interface Doorkeeper extends Pick<EntranceTerms, 'protocols'> {
-  /** Of the door, for what is counted. */
+  /** The listener's name, used in metrics. */
   readonly name: string;
-  /** Its clients know no TLS, and are served without it whatever the others have to do. */
+  /**
+   * Set if the protocol's clients do not support TLS. They are served in plaintext regardless of
+   * the member's TLS mode.
+   */
   readonly isPlain?: boolean;
   readonly welcome: (client: Client) => void;
 }
 
 type ListenTerms = Pick<DoorContext, 'listen' | 'service' | 'metrics' | 'tls' | 'logger' | 'time'>;
 
-/** Rejects with the code of the system when it cannot listen. */
+/** Starts a client listener. Rejects with the system error if it cannot listen. */
 export async function listenForClients(
   { listen, service, metrics, tls: ownTls, logger, time }: ListenTerms,
   { name, protocols, isPlain = false, welcome }: Doorkeeper,
 ): Promise<Listening> {
   const tls = isPlain ? undefined : ownTls;
   const { connections } = service;
-  /** By the place that they come from, which is the same with TLS and without. */
+  /**
+   * Admitted connections by remote address and port, which are the same for a raw socket and its
+   * TLS wrapper.
+   */
   const open = new Map<string, AdmittedConnection>();
   const entrance = new Entrance({
     tls,
@@ -60,7 +70,7 @@ export async function listenForClients(
         if (open.get(place) === connection) open.delete(place);
       });
       entrance.take(socket);
-      // To be understood by one that may expect TLS would cost a handshake.
+      // With TLS enabled, just close the socket: sending an error would cost a handshake.
     } else if (tls !== undefined) socket.destroy();
     else welcome({ socket, proven: [], problem: full(), keep: () => false });
   });
@@ -85,7 +95,10 @@ export function connectionOf(socket: Socket): AdmittedConnection {
   };
 }
 
-/** Whoever comes from a loopback address does, whichever of them the member listens on. */
+/**
+ * Returns whether the client is on this machine: its address is the socket's local address or any
+ * loopback address.
+ */
 export function isFromThisMachine({
   remoteAddress,
   localAddress,

@@ -1,8 +1,9 @@
 /**
- * Where calls begin, a few milliseconds' worth in each turn of the event loop; the others follow in the next turns. Those of different
- * holders take turns, and of each they begin in the order in which they came. When a member dies, its clients come to the others at
- * once, and hundreds of first requests in one turn would hold up heartbeats. What waits here are calls of streams that are open, and
- * bounded with them.
+ * Request scheduler. It starts only a few milliseconds' worth of calls in each event-loop
+ * iteration, and defers the rest. Calls are fair-queued: round-robin across quota keys, FIFO within
+ * each. When a member fails, its clients all move to the others at once, and hundreds of first
+ * requests in one iteration would delay heartbeats. The queue is bounded by the limit on open
+ * streams.
  */
 
 import { Lanes } from '../admission/fair-share.js';
@@ -12,7 +13,7 @@ import { CLIENTS_TURN_MS_MAX } from '../model/limits.js';
 export class Beginnings {
   readonly #time: Time;
   readonly #waiting = new Lanes<() => void>();
-  /** When the first call of this turn began; undefined when none has. */
+  /** When the first call of this event-loop iteration started, or undefined if none has. */
   #turnMs: number | undefined;
 
   constructor(time: Time) {
@@ -36,7 +37,10 @@ export class Beginnings {
     return nowMs - this.#turnMs < CLIENTS_TURN_MS_MAX;
   }
 
-  /** One after the other: what has come of a call's request is read as soon as it has begun, and takes time too. */
+  /**
+   * Starts queued calls one per tick, because a call's buffered request is read right after it
+   * starts, and that time must count too.
+   */
   readonly #goOn = (): void => {
     if (this.#waiting.length === 0 || !this.#hasTime()) return;
     this.#waiting.take()!();

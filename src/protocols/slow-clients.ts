@@ -1,6 +1,7 @@
 /**
- * What clients at a door have not taken, as part of what all clients of the member have not: each connection may
- * leave some times of what is free, and where that is too much, those who read next to nothing are sent away.
+ * Slow client detection. It counts a listener's unsent bytes against the member's total send
+ * buffer. Each connection may buffer a multiple of the free capacity; one that exceeds this share
+ * while reading almost nothing is disconnected.
  */
 
 import type { Socket } from 'node:net';
@@ -8,24 +9,24 @@ import type { SharedCount } from '../admission/fair-share.js';
 import type { Time } from '../lib/environment.js';
 import { READ_BYTES_MIN } from '../model/limits.js';
 
-/** Between two looks at who reads. */
+/** The interval between checks for slow clients. */
 const LOOK_MS = 2_500;
 
-/** A connection, as far as it matters here. */
+/** The parts of a connection that the monitor uses. */
 export interface Reader extends Pick<Socket, 'writableLength' | 'bytesWritten'> {
   destroy(): unknown;
 }
 
 interface Owed {
   bytes: number;
-  /** Of its socket, at the last look. */
+  /** The socket's `bytesWritten` at the last check. */
   written: number;
 }
 
 export class Unread {
   readonly #all: SharedCount;
   readonly #time: Time;
-  /** Connections whose clients have to take something. */
+  /** The connections that have unsent data. */
   readonly #owed = new Map<Reader, Owed>();
   #isLooking = false;
 
@@ -34,7 +35,7 @@ export class Unread {
     this.#time = time;
   }
 
-  /** Something was written, and did not leave at once. */
+  /** Records that a write to the connection was buffered instead of sent immediately. */
   wait(socket: Reader): void {
     const owed = this.#owed.get(socket) ?? { bytes: 0, written: Number.NEGATIVE_INFINITY };
     this.#owed.set(socket, owed);
@@ -43,20 +44,20 @@ export class Unread {
     this.#lookLater();
   }
 
-  /** All of it has left, or the connection is gone. */
+  /** Records that the connection's buffer has drained, or that it has closed. */
   taken(socket: Reader): void {
     this.#all.used -= this.#owed.get(socket)?.bytes ?? 0;
     this.#owed.delete(socket);
   }
 
-  /** What a connection owes; without end where it may owe no more. */
+  /** Returns a connection's unsent bytes, or Infinity if it has exceeded its share. */
   of(socket: Reader): number {
     const { writableLength } = socket;
     const isTooMuch = this.#owed.has(socket) && writableLength > this.#all.share;
     return isTooMuch ? Number.POSITIVE_INFINITY : writableLength;
   }
 
-  /** For as long as somebody has to take something. */
+  /** Schedules the next check, as long as any connection has unsent data. */
   #lookLater(): void {
     if (this.#isLooking || this.#owed.size === 0) return;
     this.#isLooking = true;

@@ -1,6 +1,7 @@
 /**
- * Where clients come in, with TLS and without at one port, and are told apart by what they have shown of themselves. A door
- * hears who it is, or why somebody is not to be served, and says so in the words of its protocol.
+ * TLS multiplexer. It accepts TLS and plaintext connections on one port and identifies clients by
+ * their certificates. The protocol adapter receives each connection with its identities, or with an
+ * error to report in its own protocol.
  */
 
 import type { Socket } from 'node:net';
@@ -16,16 +17,19 @@ import { TLS_HANDSHAKE, whenSpoken } from '../security/tls/sniff.js';
 import type { DoorContext } from '../server/protocol.js';
 
 export interface Guest {
-  /** With TLS or without it; paused where this member has both. */
+  /** The TLS or plaintext socket. It is paused if this member accepts both kinds. */
   readonly socket: Socket;
-  /** By a certificate: "cert:web", "x509:CN=web". Its address is another identity. */
+  /**
+   * The identities from the client's certificate, such as "cert:web" or "x509:CN=web". Its address
+   * is a separate identity.
+   */
   readonly proven: readonly string[];
-  /** Why it is not to be served. */
+  /** The reason to reject the connection, if any. */
   readonly problem: RollcallError | undefined;
 }
 
 export interface EntranceTerms extends Pick<DoorContext, 'tls' | 'logger' | 'time'> {
-  /** What is spoken here over TLS, by its names in ALPN. Left out: its clients know nothing of that. */
+  /** The ALPN protocol names offered over TLS. Absent if the clients do not use ALPN. */
   readonly protocols?: readonly string[] | undefined;
   readonly welcome: (guest: Guest) => void;
 }

@@ -1,8 +1,8 @@
 /**
- * How a member comes to campaign and what it makes of the answers: first the pre-vote (thesis 9.6), which
- * changes no term, then the vote. A fast campaign follows at once, but for a small random delay, when the
- * leader is known to be lost; one a term, and through the pre-vote like any other. Its own vote counts once
- * it is durable.
+ * Raft leader election, both campaigning and voting. A campaign starts with a pre-vote (thesis
+ * 9.6), which changes no term, followed by the real vote. When the leader is known to be down, a
+ * fast campaign starts after only a small random delay, at most once per term, and also goes
+ * through the pre-vote. A candidate's own vote counts only once it is durable.
  */
 import { asTerm, type MemberId } from '../model/ids.js';
 import type { TimeoutNow, VoteRequest, VoteResponse } from '../model/raft-messages.js';
@@ -17,7 +17,10 @@ import {
   startTerm,
 } from './state.js';
 
-/** Spreads the fast campaigns of several members that lose the same leader at the same moment. */
+/**
+ * Maximum random delay of a fast campaign. It staggers members that lose the same leader at the
+ * same moment.
+ */
 const FAST_CAMPAIGN_SPREAD_TICKS = 4;
 
 export function tickElection(state: ConsensusState): void {
@@ -46,7 +49,10 @@ function tickFastCampaign(state: ConsensusState): void {
   if (mayCampaign(state)) becomePreCandidate(state);
 }
 
-/** The leader is lost, as the edge has established. Nothing happens if it is heard again before. */
+/**
+ * Schedules a fast campaign after the transport has reported that the leader is down. The campaign
+ * is cancelled if the leader is heard from first.
+ */
 export function loseLeader(state: ConsensusState): void {
   state.leaderLost = true;
   if (!mayCampaign(state) || state.fastCampaignTerm === state.term) return;
@@ -65,7 +71,10 @@ function becomeCandidate(state: ConsensusState, transfer: boolean): void {
   requestVotes(state, { pre: false, transfer });
 }
 
-/** A real request implies our own vote, so it waits for that to be durable. */
+/**
+ * Sends vote requests to all other voters. A real request implies the candidate's own vote, so it
+ * is sent only after that vote is durable.
+ */
 function requestVotes(
   state: ConsensusState,
   kind: { readonly pre: boolean; readonly transfer: boolean },
@@ -81,7 +90,10 @@ function requestVotes(
   }
 }
 
-/** Ordered by the leader (thesis 3.10): no pre-vote, and loyalty does not apply. */
+/**
+ * Starts an election for a leadership transfer (thesis 3.10). It skips the pre-vote, and leader
+ * stickiness does not apply.
+ */
 export function stepTimeoutNow(state: ConsensusState, order: TimeoutNow): void {
   if (state.leader === order.from && mayCampaign(state)) becomeCandidate(state, true);
 }
@@ -95,7 +107,7 @@ export function stepVoteResponse(state: ConsensusState, response: VoteResponse):
   recordVote(state, response.from, response.granted);
 }
 
-/** The candidate's vote for itself has reached its disk. */
+/** Counts the candidate's own vote, once it has been persisted. */
 export function voteForSelf(state: ConsensusState): void {
   if (state.phase.role === 'candidate') recordVote(state, state.self, true);
 }
@@ -121,9 +133,10 @@ function maybeWin(state: ConsensusState): void {
 }
 
 /**
- * Answers requests for a vote, in any role and whoever asks (build rule R13). One vote a term, only for a log at
- * least as up to date as ours (thesis 3.6.1), and none while a leader is being heard (thesis 4.2.3), unless that
- * leader ordered the campaign or is known to be lost.
+ * Handles a vote request in any role and from any sender (build rule R13). A member grants one vote
+ * per term, and only to a log at least as up to date as its own (thesis 3.6.1). It grants none
+ * while it has an active leader (thesis 4.2.3), unless that leader requested the transfer or is
+ * known to be down.
  */
 export function stepVoteRequest(state: ConsensusState, request: VoteRequest): void {
   if (state.fitness === 'quarantined') return;
@@ -139,14 +152,20 @@ export function stepVoteRequest(state: ConsensusState, request: VoteRequest): vo
   answerVote(state, request);
 }
 
-/** A leader counts itself as heard: its own check of the quorum ends that. */
+/**
+ * Leader stickiness: returns whether this member has recently heard from a leader. A leader counts
+ * as active itself until its quorum check fails.
+ */
 function isLoyal(state: ConsensusState): boolean {
   if (state.phase.role === 'leader') return true;
   if (state.leader === undefined || state.leaderLost) return false;
   return state.electionTicks < state.options.electionTicksMin;
 }
 
-/** Changes nothing here, so it may leave at once. A refusal carries our term, for those left behind. */
+/**
+ * Responds to a pre-vote. It changes no persistent state, so the response is sent immediately. A
+ * rejection carries this member's term, so that a stale candidate catches up.
+ */
 function answerPreVote(state: ConsensusState, request: VoteRequest): void {
   const granted = request.term > state.term && isUpToDate(state, request);
   if (granted) maybeYield(state, request);
@@ -161,8 +180,8 @@ function answerPreVote(state: ConsensusState, request: VoteRequest): void {
 }
 
 /**
- * Two members that ask each other at the same moment would both succeed and then split the vote. The one
- * with the lesser log, or the lesser id, steps back.
+ * Breaks ties between simultaneous pre-candidates, which would both succeed and then split the
+ * vote. The one with the less up-to-date log, or else the lower id, becomes a follower.
  */
 function maybeYield(state: ConsensusState, request: VoteRequest): void {
   if (state.phase.role !== 'preCandidate' || request.term !== state.term + 1) return;

@@ -1,4 +1,7 @@
-/** Text pictures of consensus state, for logs and for the scripts that assert them. Nothing parses them. */
+/**
+ * Formats Raft state and messages as text, for logs and for assertions in test scripts. Nothing
+ * parses this output.
+ */
 import type { Configuration, Run } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import { lastOf } from './log.js';
@@ -30,7 +33,7 @@ function describeProgress(id: string, progress: Progress): string {
   return `[${id} ${mode} match=${matchIndex} next=${nextIndex}]`;
 }
 
-/** Voters, then learners behind a plus. */
+/** Formats the voter ids, followed by the learner ids with a plus prefix. */
 export function describeConfiguration(configuration: Configuration): string {
   const voters = configuration.voters.map((voter) => voter.id);
   const learners = configuration.learners.map((learner) => `+${learner.id}`);

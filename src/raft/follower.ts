@@ -1,7 +1,7 @@
 /**
- * What a member does with the messages of its leader: checks that the entries fit behind its own, cuts only
- * what truly conflicts (build rule R5), learns what is committed only as far as this message vouches for it
- * (R4), and answers once its disk has it.
+ * Raft follower: handles messages from the leader. It checks that new entries follow on from its
+ * own log, truncates only entries that really conflict (build rule R5), advances the commit index
+ * only as far as the message confirms (R4), and acknowledges entries once they are on disk.
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { refuseUnread } from '../model/cluster-version.js';
@@ -30,7 +30,10 @@ export function stepAppend(state: ConsensusState, append: Append): void {
   accept(state, { to: append.from, index: covered, round: append.round });
 }
 
-/** Cost per run, and a configuration is decoded: a bad one must not enter the log. */
+/**
+ * Validates an append with one check per log batch. Configurations are decoded here, so that a
+ * malformed one never enters the log.
+ */
 function isWellFormed(append: Append): boolean {
   let next = append.prevIndex + 1;
   let term = append.prevTerm;
@@ -44,7 +47,10 @@ function isWellFormed(append: Append): boolean {
   return Number.isSafeInteger(next);
 }
 
-/** False when the entries contradict what is committed: that leader is wrong, and gets no answer (R26). */
+/**
+ * Merges the leader's entries into the log. Returns false if they contradict committed entries;
+ * such a leader is faulty and gets no response (R26).
+ */
 function mergeRuns(state: ConsensusState, runs: readonly Run[]): boolean {
   const from = state.log.firstDifference(runs);
   if (from === undefined) return true;
@@ -57,7 +63,10 @@ function mergeRuns(state: ConsensusState, runs: readonly Run[]): boolean {
   return true;
 }
 
-/** Throws NEWER_VERSION: a member that does not know who counts must not take part. */
+/**
+ * Throws NEWER_VERSION for an unreadable configuration, because a member that does not know the
+ * voters must not participate.
+ */
 function refuseUnreadIn(runs: readonly Run[]): void {
   for (const { kind, bytes } of runs)
     if (kind === 'configuration') refuseUnread(decodeConfiguration(bytes)!);
@@ -69,7 +78,7 @@ interface Acceptance {
   readonly round: number;
 }
 
-/** Everything up to the index is in the log; it is said when it is on disk. */
+/** Acknowledges all entries up to the index. The response is sent once they are on disk. */
 function accept(state: ConsensusState, acceptance: Acceptance): void {
   const index = asIndex(Math.max(acceptance.index, state.commitIndex));
   state.outbox.sendAfterPersist({
@@ -87,7 +96,10 @@ function accept(state: ConsensusState, acceptance: Acceptance): void {
 
 type Refused = Pick<Append, 'from' | 'prevIndex' | 'prevTerm' | 'round'>;
 
-/** The hint spares the leader whole terms: our last entry that could be in its log. */
+/**
+ * Rejects an append. The hint is the last local entry that could be in the leader's log, which lets
+ * the leader skip whole terms.
+ */
 function refuse(state: ConsensusState, append: Refused): void {
   const { log } = state;
   const hintIndex = log.lastIndexWithin(asIndex(append.prevIndex - 1), append.prevTerm);
@@ -105,8 +117,9 @@ function refuse(state: ConsensusState, append: Refused): void {
 }
 
 /**
- * The same entry there means the same log up to it. One that is not here was lost on its way: the leader must hear of it. The leader may count on
- * this member's disk for the majority, so the entry is committed only when that has it.
+ * Handles a commit notification. If the entry matches, the logs match up to it. If it is missing,
+ * an append was lost, and the leader must be notified. The leader may be counting on this member's
+ * disk for the majority, so the entry is committed here only once it is durable.
  */
 export function stepCommit(state: ConsensusState, { from, index, indexTerm }: Commit): void {
   if (state.installing !== undefined) return;
@@ -130,7 +143,10 @@ export function commitPromised(state: ConsensusState): void {
   if (log.termAt(index) === log.termAt(promisedIndex)) commitTo(state, index);
 }
 
-/** A commit index that our log does not reach: we have lost entries that we once acknowledged. */
+/**
+ * Handles a heartbeat. A commit index beyond the local log means that this member has lost entries
+ * that it once acknowledged.
+ */
 export function stepHeartbeat(state: ConsensusState, heartbeat: Heartbeat): void {
   const { self, term, outbox, log, installing } = state;
   const { from: to, round, commitIndex } = heartbeat;
@@ -141,7 +157,10 @@ export function stepHeartbeat(state: ConsensusState, heartbeat: Heartbeat): void
   outbox.send({ type: 'heartbeatResponse', from: self, to, term, round });
 }
 
-/** A state that our log reaches already needs no fetching: its index is committed (build rule R19). */
+/**
+ * Handles a request to install a snapshot. If the log already contains the snapshot's entry,
+ * nothing is fetched and that index is committed (build rule R19).
+ */
 export function stepInstallSnapshot(state: ConsensusState, order: InstallSnapshot): void {
   if (state.installing !== undefined) return;
   const { from, snapshot } = order;
@@ -156,7 +175,10 @@ export function stepInstallSnapshot(state: ConsensusState, order: InstallSnapsho
   state.outbox.install(state.installing);
 }
 
-/** The state was fetched and loaded: the leader may go on behind it. */
+/**
+ * Notifies the leader that a snapshot was fetched and loaded, so that replication can continue
+ * after it.
+ */
 export function reportInstalled(state: ConsensusState): void {
   if (state.leader === undefined || state.leader === state.self) return;
   accept(state, { to: state.leader, index: state.commitIndex, round: 0 });
@@ -166,7 +188,7 @@ export function stepReadResponse(state: ConsensusState, response: ReadResponse):
   state.outbox.confirmReads(state.forwarded.takeAnswered(response.id), response.index);
 }
 
-/** What leaves with the next Ready: reads for the leader. */
+/** Queues the follower's pending ReadIndex requests to the leader for the next Ready. */
 export function prepareFollower(state: ConsensusState): void {
   const { leader, self: from, term, outbox } = state;
   if (leader === undefined || leader === from) return;

@@ -1,6 +1,6 @@
 /**
- * The leader: takes proposals, counts answers, and steps down when it no longer hears a quorum or has led
- * the cluster out of its own hands. It decides what is committed.
+ * The Raft leader: accepts proposals, counts responses and advances the commit index. It steps down
+ * when it loses contact with a quorum or after it has removed itself from the cluster.
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
@@ -42,7 +42,10 @@ export function becomeLeader(state: ConsensusState): void {
   appendOwn(state, leader, noopRun(nextPlace(state, 0)));
 }
 
-/** The leader's stamp never runs back, whatever its clock does. */
+/**
+ * Returns the term, first index and timestamp for the next log batch. The timestamp never
+ * decreases, even if the leader's clock does.
+ */
 function nextPlace(state: ConsensusState, timeMs: number): RunPlace {
   const { log, term } = state;
   const time = Math.max(log.lastTime, Math.floor(timeMs));
@@ -54,7 +57,7 @@ function appendOwn(state: ConsensusState, leader: Leader, run: Run): void {
   leader.uncommittedBytes += run.bytes.length;
 }
 
-/** A progress for everyone in the configuration but this member, and for no one else. */
+/** Keeps exactly one `Progress` for each other member of the latest configuration. */
 function followConfiguration(state: ConsensusState, leader: Leader): void {
   const { configurations, log, options, self } = state;
   const ids = memberIds(configurations.latest.configuration);
@@ -67,7 +70,10 @@ function followConfiguration(state: ConsensusState, leader: Leader): void {
   }
 }
 
-/** Whether the own-term no-op is committed: from then on the leader knows all that is (thesis 6.4). */
+/**
+ * Returns whether the leader's initial no-op is committed. From then on it knows every committed
+ * entry (thesis 6.4).
+ */
 export function isReady(state: ConsensusState, leader: Leader): boolean {
   return state.commitIndex >= leader.firstIndex;
 }
@@ -90,7 +96,10 @@ export function propose(
   return run.first;
 }
 
-/** One change at a time, and none before the own-term no-op is committed (build rules R7, R11). */
+/**
+ * Proposes a membership change. Only one change may be in progress, and none before the leader's
+ * initial no-op is committed (build rules R7, R11).
+ */
 export function proposeConfiguration(
   state: ConsensusState,
   next: Configuration,
@@ -112,7 +121,7 @@ export function proposeConfiguration(
     return 'pending';
   }
   const run = configurationRun(next, nextPlace(state, timeMs));
-  // It would end every member that appends it, this one first.
+  // An undecodable configuration would crash every member that appends it, starting with this one.
   if (decodeConfiguration(run.bytes) === undefined) return 'invalid';
   appendOwn(state, phase, run);
   followConfiguration(state, phase);
@@ -123,12 +132,15 @@ function isPromotion(before: Configuration, after: Configuration, id: MemberId):
   return before.learners.some((learner) => learner.id === id) && isVoter(after, id);
 }
 
-/** What the learner lacks fits into its window: it will not hold up the quorum (thesis 4.2.1). */
+/**
+ * Returns whether the learner's lag fits into its in-flight window, so that promoting it will not
+ * stall the quorum (thesis 4.2.1).
+ */
 export function isCaughtUp(state: ConsensusState, leader: Leader, id: MemberId): boolean {
   const { log, options } = state;
   const progress = leader.progress.get(id);
   if (progress === undefined || progress.mode !== 'replicate') return false;
-  // What it lacks may have been trimmed since: then it will need the state.
+  // If the entries that the learner lacks have been trimmed, it needs a snapshot first.
   if (progress.matchIndex < log.trimmed.index) return false;
   const lag = log.bytesBetween(asIndex(progress.matchIndex + 1), log.lastIndex);
   return progress.recentlyActive && lag <= options.limits.inflightBytesMax;
@@ -175,14 +187,20 @@ function stepHeartbeatResponse(
   progress.heard(state.log.lastIndex);
 }
 
-/** A round that was never begun cannot have been answered. */
+/**
+ * Marks a follower as active and records the read round that it acknowledged. A round that has not
+ * started yet is ignored.
+ */
 function noteAlive(state: ConsensusState, progress: Progress, round: number): void {
   progress.recentlyActive = true;
   if (state.phase.role !== 'leader' || round > state.phase.reads.begun) return;
   progress.acknowledgeRound(round);
 }
 
-/** Draws every conclusion that new answers, or the own disk, allow. */
+/**
+ * Advances the commit index, pending reads and any leadership transfer after new responses arrive
+ * or a local write becomes durable.
+ */
 export function advance(state: ConsensusState): void {
   const { phase } = state;
   if (phase.role !== 'leader') return;
@@ -192,7 +210,10 @@ export function advance(state: ConsensusState): void {
   if (hasCommitted) maybeResign(state, phase);
 }
 
-/** A leader that removed itself leads until that is committed (thesis 4.2.2), and passes the word first. */
+/**
+ * A leader that removed itself keeps leading until the removal is committed (thesis 4.2.2). It then
+ * replicates the commit index and transfers leadership before stepping down.
+ */
 function maybeResign(state: ConsensusState, leader: Leader): void {
   const { index, configuration, voterIds } = state.configurations.latest;
   if (index > state.commitIndex || isVoter(configuration, state.self)) return;
@@ -211,7 +232,10 @@ export function tickLeader(state: ConsensusState, leader: Leader): void {
   tickQuorum(state, leader);
 }
 
-/** The order may have been lost, or the transfer may have failed. */
+/**
+ * Periodically resends InstallSnapshot, because the message may have been lost or the transfer may
+ * have failed.
+ */
 function tickSnapshots(state: ConsensusState, leader: Leader): void {
   for (const [id, progress] of leader.progress) {
     if (progress.mode !== 'snapshot') continue;
@@ -222,7 +246,10 @@ function tickSnapshots(state: ConsensusState, leader: Leader): void {
   }
 }
 
-/** A leader that hears no quorum within an election timeout steps down (thesis 6.2). */
+/**
+ * CheckQuorum: a leader that has not heard from a quorum within an election timeout steps down
+ * (thesis 6.2).
+ */
 function tickQuorum(state: ConsensusState, leader: Leader): void {
   leader.quorumTicks += 1;
   if (leader.quorumTicks < state.options.electionTicksMin) return;
@@ -234,7 +261,10 @@ function tickQuorum(state: ConsensusState, leader: Leader): void {
   if (active < quorumSize(voterIds.length)) becomeFollower(state, state.term, undefined);
 }
 
-/** What leaves with the next Ready: heartbeats first, for they are small and urgent. */
+/**
+ * Queues the leader's messages for the next Ready. Heartbeats go first, because they are small and
+ * urgent.
+ */
 export function prepareLeader(state: ConsensusState, leader: Leader): void {
   const seen = asIndex(Math.max(state.commitIndex, leader.toldIndex));
   if (isReady(state, leader) && leader.reads.begin(seen)) {
@@ -246,11 +276,10 @@ export function prepareLeader(state: ConsensusState, leader: Leader): void {
 }
 
 /**
- * What a quorum holds: entries (the commit index) and rounds (reads). Only entries of the leader's own term are
- * counted; earlier ones are committed by those (thesis 3.6.2). The leader counts itself by what is on its own disk,
- * and not at all once it is no voter.
- *
- * True when the commit index has risen.
+ * Advances the commit index to the highest entry stored on a quorum, and returns whether it
+ * increased. Only entries of the leader's own term are committed by counting replicas; earlier ones
+ * are committed indirectly (thesis 3.6.2). The leader counts itself by its durable index, and not
+ * at all once it is no longer a voter.
  */
 function maybeCommit(state: ConsensusState, leader: Leader): boolean {
   const { log, unstable, commitIndex } = state;
@@ -264,7 +293,7 @@ function maybeCommit(state: ConsensusState, leader: Leader): boolean {
   return true;
 }
 
-/** Hands out the reads of the round under way once a quorum has answered it. */
+/** Releases the reads of the in-flight ReadIndex round once a quorum has acknowledged it. */
 function maybeConfirmReads(state: ConsensusState, leader: Leader): void {
   const { outbox, self } = state;
   const round = leader.reads.takeConfirmed(
@@ -296,10 +325,11 @@ function valueOfQuorum(state: ConsensusState, leader: Leader, measure: Measure):
 }
 
 /**
- * Handing leadership over (thesis 3.10): proposals stop, the target catches up, then it is told to campaign at once.
- * Given up after an election timeout, or when the target is no voter any more.
+ * Starts a leadership transfer (thesis 3.10). The leader stops accepting proposals, lets the target
+ * catch up, and then sends it TimeoutNow. The transfer is aborted after an election timeout, or if
+ * the target is no longer a voter.
  *
- * False when `to` cannot take over, or another transfer is under way.
+ * Returns false if `to` cannot become leader or another transfer is in progress.
  */
 export function startTransfer(state: ConsensusState, leader: Leader, to: MemberId): boolean {
   if (leader.transfer?.to === to) return true;
@@ -311,7 +341,10 @@ export function startTransfer(state: ConsensusState, leader: Leader, to: MemberI
   return true;
 }
 
-/** To be called when the target has acknowledged entries. */
+/**
+ * Sends TimeoutNow once the transfer target has caught up. Call it whenever the target acknowledges
+ * entries.
+ */
 function maybeOrderCampaign(state: ConsensusState, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === undefined || transfer.ordered) return;
@@ -341,9 +374,9 @@ interface Peer {
 }
 
 /**
- * The leader's sending side: appends within each follower's window, heartbeats, word of a new commit index,
- * and the order to fetch the state when the log no longer reaches back. Called when a Ready is taken, so
- * that everything proposed since the last one shares its messages.
+ * Sends each follower its pending messages: appends within its window, commit index updates, or
+ * InstallSnapshot if the log no longer reaches back far enough. It runs when a Ready is taken, so
+ * that all entries proposed since the last one share messages.
  */
 function replicate(state: ConsensusState, leader: Leader): void {
   for (const [id, progress] of leader.progress) {
@@ -354,8 +387,9 @@ function replicate(state: ConsensusState, leader: Leader): void {
 }
 
 /**
- * At once, and before a follower has acknowledged what is committed: it applies that the moment its disk has it,
- * instead of a round trip later. Where nobody reads, the next append or heartbeat is soon enough.
+ * Sends the commit index immediately, even before the follower has acknowledged those entries, so
+ * that it can apply them as soon as they are durable instead of a round trip later. Followers
+ * without clients get it with the next append or heartbeat.
  */
 function tellCommit(state: ConsensusState, leader: Leader, { id: to, progress }: Peer): void {
   const { self: from, term, log, commitIndex, unstable, outbox } = state;
@@ -371,8 +405,9 @@ function tellCommit(state: ConsensusState, leader: Leader, { id: to, progress }:
 }
 
 /**
- * Whether an entry that this disk holds is committed as soon as that follower's disk has it too: where two make a majority. The follower then
- * need not wait until the leader has heard that and answered. Entries of earlier terms are committed by one of this term alone (thesis 3.6.2).
+ * Returns whether an entry that is durable on the leader is committed as soon as this follower has
+ * it too, which holds when two voters form a majority. The follower then need not wait for another
+ * round trip to the leader. This applies only to entries of the current term (thesis 3.6.2).
  */
 function isCommittedBy(state: ConsensusState, follower: MemberId, index: Index): boolean {
   const { configurations, log, term, self } = state;
@@ -393,7 +428,10 @@ function feed(state: ConsensusState, leader: Leader, peer: Peer): void {
   if (progress.nudged) sendAppend(state, leader, peer);
 }
 
-/** One append behind what was sent last; without entries when the window is full. False: fetch instead. */
+/**
+ * Sends the next append, without entries if the window is full. Returns false if the follower needs
+ * a snapshot instead.
+ */
 function sendAppend(state: ConsensusState, leader: Leader, peer: Peer): boolean {
   const { log, options } = state;
   const { progress } = peer;
@@ -435,8 +473,8 @@ function orderSnapshot(state: ConsensusState, peer: Peer): void {
 }
 
 /**
- * To everyone, those who fetch the state included: it proves leadership and carries the read round. The next one without
- * a cause is due so much after this one.
+ * Sends a heartbeat to every follower, including those that are fetching a snapshot. It asserts
+ * leadership and carries the current read round. It also restarts the heartbeat timer.
  */
 function sendHeartbeats(state: ConsensusState, leader: Leader): void {
   leader.heartbeatDue = false;

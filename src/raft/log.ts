@@ -1,8 +1,9 @@
 /**
- * The log since the trim point, in memory, as runs. It knows terms, finds conflicts and reads ranges; it
- * does not know what is committed or durable, and never decides to cut. Every operation costs per run.
+ * The in-memory Raft log since the trim point, stored as log batches. It looks up terms, finds
+ * conflicts and reads ranges. It does not track what is committed or durable, and never decides to
+ * truncate. Operations cost time per batch, not per entry.
  *
- * Invariant: runs follow each other without a gap from trimmed.index + 1, and their terms never fall.
+ * Invariant: the batches are contiguous from trimmed.index + 1, and their terms never decrease.
  */
 
 import { encodeConfiguration } from '../codec/log-batch.js';
@@ -11,7 +12,7 @@ import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
 import type { Configuration, EntryBatch, HardState, LogWrite, Run } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 
-/** The identity of an entry. */
+/** The index and term that identify a log entry. */
 export interface Position {
   readonly index: Index;
   readonly term: Term;
@@ -19,9 +20,9 @@ export interface Position {
 
 export class RaftLog {
   #runs: Run[] = [];
-  /** The last entry that is no longer here, or (0, 0). It is committed. */
+  /** The last entry that was trimmed from the log, or (0, 0). It is always committed. */
   #trimmed: Position;
-  /** The greatest stamp seen; outlives the runs that carried it. */
+  /** The highest batch timestamp seen so far. It is kept after those batches are trimmed. */
   #lastTime = 0;
 
   constructor(trimmed: Position, runs: readonly Run[]) {
@@ -53,19 +54,25 @@ export class RaftLog {
     this.#lastTime = Math.max(this.#lastTime, run.time);
   }
 
-  /** The term of an entry from the trim point on; `undefined` outside. */
+  /** Returns the term of an entry at or after the trim point, or `undefined` outside the log. */
   termAt(index: Index): Term | undefined {
     if (index === this.#trimmed.index) return this.#trimmed.term;
     if (index < this.#trimmed.index || index > this.lastIndex) return undefined;
     return this.#runs[this.#find(index)]!.term;
   }
 
-  /** Whether this log has that entry. What was trimmed is committed, hence the same in every log. */
+  /**
+   * Returns whether the log contains the entry. Trimmed entries are committed and therefore match
+   * in every log.
+   */
   holds(index: Index, term: Term): boolean {
     return index < this.#trimmed.index || this.termAt(index) === term;
   }
 
-  /** The first index in `runs` at which this log has no entry or one of another term. */
+  /**
+   * Returns the first index in the given batches at which this log has no entry or one with a
+   * different term.
+   */
   firstDifference(runs: readonly Run[]): Index | undefined {
     for (const run of runs) {
       const difference = this.#firstDifference(run);
@@ -86,7 +93,7 @@ export class RaftLog {
     return undefined;
   }
 
-  /** Cuts the entry at `from` and all behind it. */
+  /** Removes the entry at `from` and all later entries. */
   truncate(from: Index): void {
     assert(from > this.#trimmed.index, 'the trimmed part cannot be cut');
     while (this.#runs.length > 0 && lastOf(this.#runs.at(-1)!) >= from) {
@@ -95,7 +102,10 @@ export class RaftLog {
     }
   }
 
-  /** The greatest index ≤ `index` whose term is ≤ `term`: where two logs may still agree. */
+  /**
+   * Returns the greatest index ≤ `index` whose term is ≤ `term`. It is the last point at which two
+   * logs may still agree.
+   */
   lastIndexWithin(index: Index, term: Term): Index {
     const bound = asIndex(Math.min(index, this.lastIndex));
     if (bound <= this.#trimmed.index) return bound;
@@ -105,7 +115,9 @@ export class RaftLog {
     return asIndex(Math.min(bound, lastOf(this.#runs[at]!)));
   }
 
-  /** The entries from … to, both included; runs at the edges are cut to fit. */
+  /**
+   * Returns the entries from `from` to `to`, inclusive. The first and last batch are sliced to fit.
+   */
   read(from: Index, to: Index): Run[] {
     const runs: Run[] = [];
     if (from > to) return runs;
@@ -117,7 +129,10 @@ export class RaftLog {
     return runs;
   }
 
-  /** Entries from `from` on, as many as fit into `bytesMax`, but at least one; none past the end. */
+  /**
+   * Returns as many entries from `from` on as fit into `bytesMax`, but at least one. Returns none
+   * if `from` is past the end.
+   */
   readBounded(from: Index, bytesMax: number): Run[] {
     const last = this.lastIndex;
     const runs: Run[] = [];
@@ -134,7 +149,7 @@ export class RaftLog {
     return runs;
   }
 
-  /** Bytes of the entries from … to, both included. */
+  /** Returns the total size of the entries from `from` to `to`, inclusive. */
   bytesBetween(from: Index, to: Index): number {
     let bytes = 0;
     if (from > to) return bytes;
@@ -148,7 +163,7 @@ export class RaftLog {
     return bytes;
   }
 
-  /** Forgets the entries up to `to`, which must be here. */
+  /** Discards the entries up to and including `to`, which must be in the log. */
   trim(to: Index): void {
     const term = this.termAt(to);
     assert(term !== undefined, 'the trim point must be in the log');
@@ -160,13 +175,13 @@ export class RaftLog {
     this.#trimmed = { index: to, term };
   }
 
-  /** Empty, starting behind `trimmed`. */
+  /** Empties the log, so that it continues after `trimmed`. */
   restart(trimmed: Position): void {
     this.#runs = [];
     this.#trimmed = trimmed;
   }
 
-  /** The place of the run that holds `index`, which must be in the log. */
+  /** Returns the array index of the batch that contains `index`, which must be in the log. */
   #find(index: Index): number {
     assert(index > this.#trimmed.index && index <= this.lastIndex, 'index outside the log');
     let low = 0;
@@ -194,12 +209,12 @@ interface TakenWrite {
 }
 
 /**
- * The boundary between what is in memory and what is on disk: which entries were handed out to be written, which are
- * durable, and which messages wait for that. Writes settle in the order they were taken. Cutting the log lowers every
- * mark, also those of writes under way, so that a write that was superseded never counts for the entries that took
- * its place (build rules R2, R22).
+ * Tracks the unstable part of the log: which entries were submitted for writing, which are durable,
+ * and which messages wait for durability. Writes complete in the order in which they were taken.
+ * Truncating the log lowers all tracked indexes, including those of in-flight writes, so that a
+ * superseded write never counts for the entries that replaced it (build rules R2, R22).
  *
- * Invariant: durableIndex ≤ handedIndex ≤ the log's last index.
+ * Invariant: durableIndex ≤ submittedIndex ≤ the log's last index.
  */
 export class Unstable {
   #handedIndex: Index;
@@ -229,7 +244,7 @@ export class Unstable {
     return this.#durableState.term === term && this.#durableState.votedFor === id;
   }
 
-  /** The log was cut at `from`. */
+  /** Records that the log was truncated at `from`. */
   truncated(from: Index): void {
     if (this.#handedIndex >= from) {
       this.#truncateFrom = asIndex(Math.min(this.#truncateFrom ?? from, from));
@@ -237,7 +252,9 @@ export class Unstable {
     this.#lower(asIndex(from - 1));
   }
 
-  /** The log starts anew behind `index`, which is durable; a suffix that was kept is written again. */
+  /**
+   * Records that the log restarted after the durable `index`. Any retained suffix is written again.
+   */
   restarted(index: Index, hasSuffix: boolean): void {
     this.#lower(index);
     this.#handedIndex = index;
@@ -253,7 +270,10 @@ export class Unstable {
     }
   }
 
-  /** What is new since the last call. The commit index alone is not worth a write. */
+  /**
+   * Returns the write for everything that changed since the last call. A change of only the commit
+   * index does not trigger a write.
+   */
   take(log: RaftLog, hardState: HardState): TakenWrite {
     const token = ++this.#lastToken;
     const runs = log.read(asIndex(this.#handedIndex + 1), log.lastIndex);
@@ -280,14 +300,17 @@ export class Unstable {
     this.#underWay.push({ token, hardState, lastIndex, held: [] });
   }
 
-  /** Messages that wait for the writes under way; there must be one. */
+  /**
+   * Holds messages back until all in-flight writes are durable. There must be at least one such
+   * write.
+   */
   hold(messages: readonly RaftMessage[]): void {
     const last = this.#underWay.at(-1);
     assert(last !== undefined, 'nothing to wait for');
     last.held.push(...messages);
   }
 
-  /** The oldest write under way is durable. Returns the messages that waited for it. */
+  /** Marks the oldest in-flight write as durable and returns the messages that waited for it. */
   settle(token: number): readonly RaftMessage[] {
     const write = this.#underWay.shift();
     assert(
@@ -300,7 +323,10 @@ export class Unstable {
   }
 }
 
-/** What a run costs beyond its bytes, in memory and on the wire; keeps empty runs from being free. */
+/**
+ * The overhead of a log batch beyond its bytes, in memory and on the wire. It also makes empty
+ * batches count against limits.
+ */
 const RUN_OVERHEAD_BYTES = 32;
 
 export interface RunPlace {
@@ -317,7 +343,10 @@ export function costOf(run: Run): number {
   return run.bytes.length + RUN_OVERHEAD_BYTES;
 }
 
-/** The entries of `run` with from ≤ index ≤ to; at least one must be. They share its bytes. */
+/**
+ * Returns the entries of a batch with from ≤ index ≤ to, sharing its bytes. The range must contain
+ * at least one entry.
+ */
 export function sliceRun(run: Run, from: Index, to: Index): Run {
   const skip = Math.max(0, from - run.first);
   const end = Math.min(run.count, to - run.first + 1);
@@ -329,7 +358,7 @@ export function sliceRun(run: Run, from: Index, to: Index): Run {
   return { ...run, first: asIndex(run.first + skip), count: end - skip, offsets, bytes };
 }
 
-/** As many leading entries as fit into `bytesMax`, but at least one. */
+/** Returns as many leading entries of a batch as fit into `bytesMax`, but at least one. */
 export function headOf(run: Run, bytesMax: number): Run {
   let low = 1;
   let high = run.count;

@@ -1,9 +1,10 @@
 /**
- * Who counts, and since which entry. A configuration takes effect when it is appended and reverts when its
- * entry is cut (thesis 4.1), so this list follows the log exactly. It also holds the rule that one change
- * moves one member.
+ * The history of Raft membership configurations by log index. A configuration takes effect when it
+ * is appended and is reverted if its entry is truncated (thesis 4.1), so this list mirrors the log
+ * exactly. This file also enforces that each change affects a single member.
  *
- * Invariant: the first record is at or below the trim point; indexes rise; the last record is in effect.
+ * Invariant: the first record is at or below the trim point, indexes increase, and the last record
+ * is in effect.
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
@@ -28,25 +29,28 @@ export class ConfigurationHistory {
     return this.#records.at(-1)!;
   }
 
-  /** In effect at the trim point: what a snapshot of it must carry. */
+  /** The configuration in effect at the trim point, which a snapshot at that point must carry. */
   get base(): Configuration {
     return this.#records[0]!.configuration;
   }
 
-  /** In effect at an index from the trim point on. */
+  /** Returns the configuration in effect at an index at or after the trim point. */
   at(index: Index): Configuration {
     const record = this.#records.findLast((candidate) => candidate.index <= index);
     assert(record !== undefined, 'the configurations before the trim point are gone');
     return record.configuration;
   }
 
-  /** Whether `id` votes in the configuration that `commitIndex` leaves in force, or in one that may replace it. */
+  /**
+   * Returns whether `id` is a voter in the configuration in force at `commitIndex`, or in any later
+   * one.
+   */
   mayNeed(id: MemberId, commitIndex: Index): boolean {
     const settled = this.#records.findLastIndex((candidate) => candidate.index <= commitIndex);
     return this.#records.slice(settled).some((candidate) => candidate.voterIds.includes(id));
   }
 
-  /** To be called with every run that enters the log. */
+  /** Records a configuration batch. Call it for every batch that is appended to the log. */
   append(run: Run): void {
     if (run.kind !== 'configuration') return;
     const configuration = decodeConfiguration(run.bytes);
@@ -80,9 +84,10 @@ export function memberIds(configuration: Configuration): MemberId[] {
 }
 
 /**
- * The one member by which the two differ: added, removed, promoted, demoted or moved to another address.
- * `undefined` when none or several do, or when no voter would be left. Majorities of two configurations
- * that differ by one voter overlap (thesis 4.1), which is what makes the change safe.
+ * Returns the single member in which two configurations differ: added, removed, promoted, demoted
+ * or readdressed. Returns `undefined` if none or several differ, or if no voter would remain. The
+ * majorities of two configurations that differ by one voter overlap (thesis 4.1), which makes the
+ * change safe.
  */
 export function changedMember(before: Configuration, after: Configuration): MemberId | undefined {
   const old = standings(before);
@@ -93,7 +98,7 @@ export function changedMember(before: Configuration, after: Configuration): Memb
   return changed.length === 1 ? changed[0] : undefined;
 }
 
-/** Both have the same members; what else a configuration says may differ. */
+/** Returns whether both configurations have the same members. Their other fields may differ. */
 export function keepsMembers(before: Configuration, after: Configuration): boolean {
   const old = standings(before);
   const next = standings(after);
@@ -101,7 +106,7 @@ export function keepsMembers(before: Configuration, after: Configuration): boole
   return isWhole && [...next].every(([id, standing]) => old.get(id) === standing);
 }
 
-/** Everything about each member that a change may alter, as comparable text. */
+/** Serializes each member's role, name and address, so that configurations can be compared. */
 function standings(configuration: Configuration): Map<MemberId, string> {
   const all = new Map<MemberId, string>();
   for (const { id, name, peerAddress } of configuration.voters) {
@@ -116,10 +121,8 @@ function standings(configuration: Configuration): Map<MemberId, string> {
 type VoteResult = 'won' | 'lost' | 'pending';
 
 /**
- * Majorities. The empty set never decides anything: a member that knows no voters neither wins an election nor
- * commits.
- *
- * The greatest value that a majority has reached: sorted, the k-th from above. 0 without voters.
+ * Returns the greatest value that a majority of the voters has reached. Returns 0 without voters,
+ * so a member that knows no voters never commits anything.
  */
 export function quorumValue(values: number[]): number {
   if (values.length === 0) return 0;
@@ -127,7 +130,7 @@ export function quorumValue(values: number[]): number {
   return values[quorumSize(values.length) - 1]!;
 }
 
-/** Only the votes of `voters` count, whoever else has voted. */
+/** Tallies an election. Only the votes of `voters` count. */
 export function voteResult(
   voters: readonly MemberId[],
   votes: ReadonlyMap<MemberId, boolean>,

@@ -1,7 +1,8 @@
 /**
- * What the leader knows of one follower and how it feeds it. *Probe*: where the logs agree is not known;
- * one append, then wait for an answer. *Replicate*: appends are pipelined within the window. *Snapshot*: the
- * follower needs entries that were trimmed, and fetches the state. All changes of mode are here.
+ * The leader's replication state for one follower, with all mode transitions:
+ * - *Probe*: the match point is unknown, so the leader sends one append and waits for the response.
+ * - *Replicate*: appends are pipelined within the in-flight window.
+ * - *Snapshot*: the follower needs trimmed entries and is fetching a snapshot.
  *
  * Invariant: matchIndex < nextIndex.
  */
@@ -13,19 +14,21 @@ export class Progress {
   #mode: ProgressMode = 'probe';
   #matchIndex: Index = NO_INDEX;
   #nextIndex: Index;
-  /** Probe only: an append is out and unanswered. */
+  /** In probe mode: true while an append awaits its response. */
   #waiting = false;
   readonly #inflights: Inflights;
   #ackedRound = 0;
-  /** Heard from since the last check of the quorum. */
+  /** True if the follower has responded since the leader's last quorum check. */
   recentlyActive = false;
-  /** Highest commitIndex that the follower has been told and could use. */
+  /** The highest commit index that was sent to the follower and that it could use. */
   sentCommit: Index = NO_INDEX;
-  /** Clients read there: it is told at once what is committed. */
+  /** True if clients read from this follower, so that it is notified of new commits immediately. */
   hasReaders = true;
-  /** An append is due even without entries: the follower may have missed some. */
+  /**
+   * True if an append must be sent even without entries, because the follower may have missed some.
+   */
   nudged = false;
-  /** Snapshot only: ticks since it was last ordered. */
+  /** In snapshot mode: the ticks since InstallSnapshot was last sent. */
   snapshotTicks = 0;
 
   constructor(nextIndex: Index, limits: InflightLimits) {
@@ -81,7 +84,7 @@ export class Progress {
     this.snapshotTicks = 0;
   }
 
-  /** An append up to `lastIndex` has left (with entries or without). */
+  /** Records that an append up to `lastIndex` was sent, with or without entries. */
   sent(lastIndex: Index, bytes: number): void {
     this.nudged = false;
     if (this.#mode === 'probe') this.#waiting = true;
@@ -90,7 +93,10 @@ export class Progress {
     this.#nextIndex = asIndex(lastIndex + 1);
   }
 
-  /** The follower has everything up to `index`. True when that is news. */
+  /**
+   * Records that the follower has all entries up to `index`. Returns whether the match index
+   * advanced.
+   */
   accepted(index: Index, trimmedIndex: Index): boolean {
     const isNews = index > this.#matchIndex;
     if (isNews) this.#matchIndex = index;
@@ -100,15 +106,16 @@ export class Progress {
     return isNews;
   }
 
-  /** Where the logs agree is known again once an append was accepted at or behind what is known to match. */
+  /** Returns to replicate mode once an accepted append confirms where the logs match. */
   #resume(index: Index, trimmedIndex: Index): void {
     if (this.#mode === 'probe' && index >= this.#matchIndex) this.#becomeReplicate();
     if (this.#mode === 'snapshot' && this.#matchIndex >= trimmedIndex) this.#becomeReplicate();
   }
 
   /**
-   * The append behind `refused` did not fit; `agreed` is the next guess. It may lie below what was known to
-   * match: a follower whose log was damaged has come back with less. A late refusal costs a probe at most.
+   * Handles the rejection of an append that followed the given index. `hintIndex` is the next
+   * guess. It may be below the match index, if the follower came back from a damaged log with fewer
+   * entries. A stale rejection costs at most one probe.
    */
   refused(refused: Index, agreed: Index): void {
     if (this.#mode === 'replicate' && refused >= this.#matchIndex) {
@@ -122,15 +129,17 @@ export class Progress {
   }
 
   /**
-   * A sign of life from a follower that may lack something because an append was lost: an empty one finds
-   * out, without sending entries twice that are merely slow.
+   * Handles a heartbeat response. If the follower may have lost an append, an empty append checks
+   * this without resending entries that are merely slow.
    */
   heard(lastIndex: Index): void {
     if (this.#mode === 'snapshot') return;
     if (this.#mode === 'probe' || this.#matchIndex < lastIndex) this.nudged = true;
   }
 
-  /** What was in flight may be lost. */
+  /**
+   * Falls back to probing after a connection loss, because in-flight appends may have been lost.
+   */
   connectionLost(): void {
     if (this.#mode === 'replicate') this.becomeProbe();
   }
@@ -151,8 +160,8 @@ interface InflightLimits {
 }
 
 /**
- * The window of appends sent to one follower and not yet answered, bounded in number and bytes (build rule R23). An
- * answer for an index frees everything up to it.
+ * The window of unacknowledged appends to one follower, bounded by count and bytes (build rule
+ * R23). An acknowledgement of an index frees all appends up to it.
  */
 export class Inflights {
   readonly #limits: InflightLimits;

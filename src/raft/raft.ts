@@ -1,8 +1,9 @@
 /**
- * Consensus as a function of messages and ticks. `Raft` checks addresses and terms, hands each input to the
- * role that must deal with it, and holds no policy of its own. It performs nothing: whoever drives it takes
- * a `Ready` after every batch of inputs, writes, sends and applies what it says, and reports back through
- * `persisted`, `applied` and `snapshotInstalled`. What peers send is never trusted and never throws.
+ * The Raft core, as a deterministic function of messages and ticks. `Raft` checks addresses and
+ * terms and dispatches each input to the current role; it has no policy of its own. It performs no
+ * I/O. After each batch of inputs, the driver takes a `Ready`, writes, sends and applies its
+ * contents, and reports back through `persisted`, `applied` and `snapshotInstalled`. Peer messages
+ * are untrusted and never cause a throw.
  */
 import { assert } from '../lib/assert.js';
 import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
@@ -105,34 +106,34 @@ export class Raft {
     return this.#state.log.trimmed.index;
   }
 
-  /** Of an entry in memory or at the trim point; undefined elsewhere. */
+  /** Returns the term of an entry in memory or at the trim point, otherwise undefined. */
   termAt(index: number): Term | undefined {
     return this.#state.log.termAt(asIndex(index));
   }
 
-  /** In effect: that of the last configuration entry in the log, committed or not. */
+  /** The configuration in effect: the last one in the log, whether or not it is committed. */
   get configuration(): Configuration {
     return this.#state.configurations.latest.configuration;
   }
 
-  /** The last one that is committed: nothing takes it back. */
+  /** The last committed configuration, which can no longer be reverted. */
   get settledConfiguration(): Configuration {
     const { configurations, commitIndex } = this.#state;
     return configurations.at(commitIndex);
   }
 
-  /** Where the configuration in effect stands in the log. */
+  /** The log index of the configuration in effect. */
   get configurationIndex(): Index {
     return this.#state.configurations.latest.index;
   }
 
-  /** Whether the leader may promote that learner: it would not hold up the quorum. */
+  /** Returns whether a learner has caught up enough to be promoted without stalling the quorum. */
   hasCaughtUp(id: MemberId): boolean {
     const { phase } = this.#state;
     return phase.role === 'leader' && isCaughtUp(this.#state, phase, id);
   }
 
-  /** A leader whose own-term no-op is committed. */
+  /** True if this member is the leader and its initial no-op is committed. */
   get isReady(): boolean {
     const { phase } = this.#state;
     return phase.role === 'leader' && isReady(this.#state, phase);
@@ -143,7 +144,7 @@ export class Raft {
     return phase.role === 'leader' && phase.transfer !== undefined;
   }
 
-  /** How far each other member is; empty but at the leader. */
+  /** The replication progress of each other member. Empty unless this member is the leader. */
   get followers(): readonly FollowerView[] {
     const { phase } = this.#state;
     if (phase.role !== 'leader') return [];
@@ -160,7 +161,7 @@ export class Raft {
     tickElection(state);
   }
 
-  /** A message from the network; what is not for this member, or makes no sense, is ignored. */
+  /** Processes a message from the network. Misaddressed and nonsensical messages are ignored. */
   step(message: RaftMessage): void {
     const state = this.#state;
     if (message.to !== state.self || message.from === state.self) return;
@@ -179,17 +180,26 @@ export class Raft {
     stepCurrent(state, message);
   }
 
-  /** Appends at the leader; the entries leave with the next Ready. `undefined`: nothing was appended. */
+  /**
+   * Appends entries on the leader, to be sent with the next Ready. Returns the first index, or
+   * `undefined` if nothing was appended.
+   */
   propose(batch: EntryBatch, timeMs: number): Index | undefined {
     return propose(this.#state, batch, timeMs);
   }
 
-  /** `pending`: a change, a transfer or the leadership itself is not settled, or the learner lags; ask again. */
+  /**
+   * Proposes a membership change. `pending` means retry later: another change, a transfer or the
+   * leader's initial no-op is still in progress, or the learner lags.
+   */
   proposeConfiguration(next: Configuration, timeMs = 0): ConfigurationAnswer {
     return proposeConfiguration(this.#state, next, timeMs);
   }
 
-  /** Answered in `reads` or `readsFailed` of a later Ready. Ids must not be used twice. */
+  /**
+   * Requests a ReadIndex. The result appears in `reads` or `readsFailed` of a later Ready. Ids must
+   * not be reused.
+   */
   readIndex(id: number): void {
     const { phase, leader, forwarded, outbox } = this.#state;
     const isTaken =
@@ -199,7 +209,7 @@ export class Raft {
     if (!isTaken) outbox.failReads([id]);
   }
 
-  /** That member closed its connection and a redial was refused or stayed silent. */
+  /** Reports that a peer closed its connection, and that redialing was refused or timed out. */
   peerDown(id: MemberId): void {
     const state = this.#state;
     const { phase, ignoredRequest } = state;
@@ -212,14 +222,20 @@ export class Raft {
     if (ignoredRequest !== undefined) stepVoteRequest(state, ignoredRequest);
   }
 
-  /** Whether clients read at that member: then it hears at once what is committed. Forgotten with the leadership. */
+  /**
+   * Sets whether clients read from a member, which is then notified of new commits immediately. The
+   * setting is lost when leadership ends.
+   */
   readersAt(id: MemberId, hasReaders: boolean): void {
     const { phase } = this.#state;
     const progress = phase.role === 'leader' ? phase.progress.get(id) : undefined;
     if (progress !== undefined) progress.hasReaders = hasReaders;
   }
 
-  /** Others know of a vote in that term, and this disk does not: it was given, nobody knows to whom. */
+  /**
+   * Records that peers remember a vote from this member in a term that its disk does not. The
+   * recipient is unknown, so the member must not vote again in that term.
+   */
   voted(term: Term): void {
     const state = this.#state;
     if (term <= state.term || term > state.term + RAFT_TERM_JUMP_MAX) return;
@@ -227,36 +243,48 @@ export class Raft {
     state.votedFor = state.self;
   }
 
-  /** False when not leading, or when `to` cannot take over. */
+  /**
+   * Starts a leadership transfer. Returns false if this member is not the leader or `to` cannot
+   * take over.
+   */
   transferLeadership(to: MemberId): boolean {
     const { phase } = this.#state;
     return phase.role === 'leader' && startTransfer(this.#state, phase, to);
   }
 
-  /** A leader that is no longer fit hands over, or resigns when nobody can take over at once. */
+  /**
+   * Sets this member's health, which limits campaigning and voting. An unhealthy leader must
+   * transfer leadership, or resign if no member can take over immediately.
+   */
   setFitness(fitness: Fitness): void {
     this.#state.fitness = fitness;
   }
 
-  /** Ends this leadership without an heir; whoever times out first follows. */
+  /**
+   * Steps down without a successor. The member whose election timer fires first starts an election.
+   */
   resign(): void {
     const { phase, term } = this.#state;
     if (phase.role === 'leader') becomeFollower(this.#state, term, undefined);
   }
 
-  /** The write of that Ready is durable, and so are all before it. */
+  /** Reports that the write of the Ready with this token, and all earlier writes, are durable. */
   persisted(token: number): void {
     const state = this.#state;
     for (const message of state.unstable.settle(token)) {
       if (message.term === state.term) state.outbox.send(message);
     }
-    // Before this member may lead: a leader counts the bytes of what is not committed when it begins.
+    // Commit first, because a member that becomes leader below counts its uncommitted bytes at that
+    // moment.
     commitPromised(state);
     if (state.unstable.isVoteDurable(state.term, state.self)) voteForSelf(state);
     advance(state);
   }
 
-  /** The state at `meta` is durable and loaded; the log starts anew behind it, but for a suffix that fits. */
+  /**
+   * Reports that the snapshot `meta` is durable and loaded. The log restarts after it, keeping any
+   * matching suffix.
+   */
   snapshotInstalled(meta: SnapshotMeta): void {
     const state = this.#state;
     assert(meta.index >= state.deliveredIndex, 'a state never replaces a newer one');
@@ -270,13 +298,13 @@ export class Raft {
     reportInstalled(state);
   }
 
-  /** The leader orders again after a while. */
+  /** Reports that fetching a snapshot failed. The leader resends InstallSnapshot after a while. */
   snapshotFailed(from: MemberId): void {
     const state = this.#state;
     if (state.installing?.from === from) state.installing = undefined;
   }
 
-  /** Entries up to `to` leave the memory; they must be applied. */
+  /** Discards the entries up to `to` from memory. They must already be applied. */
   trim(to: Index): void {
     const { log, configurations, appliedIndex } = this.#state;
     assert(to <= appliedIndex, 'only what is applied is trimmed');
@@ -285,7 +313,10 @@ export class Raft {
     configurations.trim(to);
   }
 
-  /** What a checkpoint of the state at `index` must record; from the trim point to what is applied. */
+  /**
+   * Returns the snapshot metadata for a checkpoint at `index`, which must be between the trim point
+   * and the applied index.
+   */
   snapshotAt(index: Index): SnapshotMeta {
     const { log, configurations, appliedIndex } = this.#state;
     const term = log.termAt(index);
@@ -300,7 +331,9 @@ export class Raft {
     state.appliedIndex = index;
   }
 
-  /** What to do now; `undefined` when nothing. To be called after every batch of inputs. */
+  /**
+   * Returns the pending work, or `undefined` if there is none. Call it after every batch of inputs.
+   */
   takeReady(): Ready | undefined {
     const state = this.#state;
     if (state.phase.role === 'leader') prepareLeader(state, state.phase);
@@ -313,12 +346,15 @@ export class Raft {
   }
 }
 
-/** Its term is the one the asker would campaign at; it obliges no one yet. */
+/**
+ * A granted pre-vote carries the term that the candidate would campaign in, so it must not raise
+ * the receiver's term.
+ */
 function isGrantedPreVote(message: RaftMessage): boolean {
   return message.type === 'voteResponse' && message.pre && message.granted;
 }
 
-/** A leader of an earlier term, which would otherwise never learn that the term has moved on. */
+/** Responds to a leader from an earlier term, which would otherwise never learn of the new term. */
 function answerOutdated(state: ConsensusState, message: RaftMessage): void {
   if (message.type !== 'append' && message.type !== 'heartbeat') return;
   const { self, term, outbox, log } = state;
@@ -373,7 +409,10 @@ function stepCurrent(state: ConsensusState, message: RaftMessage): void {
   }
 }
 
-/** A suffix behind the same entry is kept (build rule R19) and written again: the disk may have dropped it. */
+/**
+ * Restarts the log at an installed snapshot. If the log contains the snapshot's entry, the suffix
+ * after it is kept (build rule R19) and written again, because the disk may have dropped it.
+ */
 function restartLog(state: ConsensusState, meta: SnapshotMeta): void {
   const { log, configurations, unstable } = state;
   if (log.termAt(meta.index) === meta.term) {
@@ -388,17 +427,17 @@ function restartLog(state: ConsensusState, meta: SnapshotMeta): void {
 }
 
 export interface Ready extends Collected {
-  /** To be handed to `persisted` once `write` is durable; without a write it is settled already. */
+  /** Pass this token to `persisted` once `write` is durable. Without a write, no call is needed. */
   readonly token: number;
   readonly write: LogWrite | undefined;
-  /** To be applied in this order; committed, and durable here. */
+  /** The entries to apply, in order. They are committed and durable on this member. */
   readonly committed: readonly Run[];
 }
 
 /**
- * What the member must do next, and in which order: write, send, apply. The outbox collects while raft
- * steps; `takeReady` empties it. Promise: `sendAfterPersist` is empty unless `write` is there; messages that
- * wait for an earlier write only are kept back and come in a later `send`.
+ * Collects the member's next actions (write, send, apply) and empties the outbox. Guarantee:
+ * `sendAfterPersist` is empty unless there is a `write`. Messages that wait only for an earlier
+ * write are held back and appear in a later `send`.
  */
 function takeReady(state: ConsensusState): Ready | undefined {
   const committed = takeCommitted(state);

@@ -1,15 +1,16 @@
 /**
- * Linearizable reads (thesis 6.4) by positions. The leader numbers its rounds within a term; a round takes
- * the commit index *before* it is sent out, and every answer that carries its number or a higher one
- * confirms it. One round is under way, what arrives meanwhile forms the next. A follower asks the leader,
- * many reads under a number that is never used twice (build rule R8).
+ * Linearizable reads with ReadIndex (thesis 6.4). The leader numbers its confirmation rounds within
+ * a term. A round records the commit index *before* it is sent, and any response with its number or
+ * a higher one acknowledges it. One round is in flight at a time, and reads that arrive meanwhile
+ * form the next. A follower batches many reads into one request to the leader, under an id that is
+ * never reused (build rule R8).
  */
 
 import type { Random } from '../lib/environment.js';
 import type { Index, MemberId } from '../model/ids.js';
 import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../model/limits.js';
 
-/** `from` is unset for this member's own reads. */
+/** A pending read. `from` is the requesting follower, or undefined for the leader's own reads. */
 export interface ReadTicket {
   readonly from: MemberId | undefined;
   readonly id: number;
@@ -21,26 +22,29 @@ interface Round {
   readonly tickets: readonly ReadTicket[];
 }
 
-/** The leader's side. Lives and dies with one leadership. */
+/** The leader's side of ReadIndex. Each period of leadership has its own instance. */
 export class ReadRounds {
-  /** Rounds begin at 1: 0 on a message means that no answer is wanted. */
+  /** Round numbers start at 1, because round 0 in a message acknowledges nothing. */
   #begun = 1;
   #underWay: Round | undefined;
   #waiting: ReadTicket[] = [];
 
-  /** Highest round begun; goes out with every append and heartbeat. */
+  /** The latest round that was started. It is sent with every append and heartbeat. */
   get begun(): number {
     return this.#begun;
   }
 
-  /** False when there is no room. */
+  /** Queues a read for the next round. Returns false if the queue is full. */
   add(ticket: ReadTicket): boolean {
     if (this.#waiting.length >= RAFT_READS_PENDING_MAX) return false;
     this.#waiting.push(ticket);
     return true;
   }
 
-  /** Begins a round when there is cause and none is under way. True means: heartbeats must go out. */
+  /**
+   * Starts a round if reads are waiting and none is in flight. Returns true if heartbeats must be
+   * sent.
+   */
   begin(commitIndex: Index): boolean {
     if (this.#underWay !== undefined || this.#waiting.length === 0) return false;
     this.#begun += 1;
@@ -49,7 +53,7 @@ export class ReadRounds {
     return true;
   }
 
-  /** The round under way, if a quorum has confirmed it. */
+  /** Removes and returns the in-flight round if a quorum has confirmed it. */
   takeConfirmed(quorumRound: number): Round | undefined {
     const round = this.#underWay;
     if (round === undefined || round.number > quorumRound) return undefined;
@@ -65,36 +69,45 @@ export class ReadRounds {
   }
 }
 
-/** Reads that are asked for together. */
+/** Reads that share one ReadIndex request to the leader. */
 interface Batch {
   readonly ids: readonly number[];
-  /** All under which it was asked: whichever is answered, the answer was given after the reads were there. */
+  /**
+   * The ids of all attempts for this batch. A response to any of them is valid, because each was
+   * sent after the reads arrived.
+   */
   readonly numbers: number[];
-  /** Since it was asked last. */
+  /** The ticks since the last attempt. */
   ticks: number;
   isOverdue: boolean;
 }
 
-/** Everyone else's side: reads on their way to the leader of the current term. */
+/** The follower's side of ReadIndex: reads that are forwarded to the leader of the current term. */
 export class ForwardedReads {
   #waiting: number[] = [];
-  /** A handful. */
+  /** The in-flight batches, at most RAFT_FORWARDED_READS_MAX. */
   #underWay: Batch[] = [];
-  /** Starts at a random place: an answer to this member's life before a restart must not fit. */
+  /**
+   * The last request id. It starts at a random value, so that a response sent before a restart
+   * cannot match a new request.
+   */
   #lastNumber: number;
 
   constructor(random: Random) {
     this.#lastNumber = random.below(2 ** 31) * 2 ** 21;
   }
 
-  /** False when there is no room. */
+  /** Queues a read. Returns false if the queue is full. */
   add(id: number): boolean {
     if (this.#waiting.length >= RAFT_READS_PENDING_MAX) return false;
     this.#waiting.push(id);
     return true;
   }
 
-  /** The number under which reads are asked for now: those that waited longest, or all new ones. */
+  /**
+   * Returns the id of the next request to send, if any: a retry of an overdue batch, or else a
+   * batch of all new reads.
+   */
   maybeAttempt(): number | undefined {
     const batch = this.#underWay.find(({ isOverdue }) => isOverdue) ?? this.#next();
     if (batch === undefined) return undefined;
@@ -112,7 +125,7 @@ export class ForwardedReads {
     return answered.ids;
   }
 
-  /** What is not answered for so long is asked again, each time after twice as long. */
+  /** Marks unanswered batches for retry after `retryTicks`, with exponential backoff. */
   tick(retryTicks: number): void {
     for (const batch of this.#underWay) {
       batch.ticks += 1;

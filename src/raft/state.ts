@@ -1,10 +1,10 @@
 /**
- * One member's consensus state, and the transitions between roles that need nothing else. Roles are
- * functions over this record, so they never import `raft.ts`; what exists in one role only lives in that
- * variant of `Phase`.
+ * The Raft state of one member, and the basic role transitions. Roles are functions over this
+ * record, so they never import `raft.ts`. State that exists in only one role lives in that variant
+ * of `Phase`.
  *
- * Invariant: deliveredIndex ≤ min(commitIndex, durable index); term never falls; within a term votedFor is
- * set once.
+ * Invariants: deliveredIndex ≤ min(commitIndex, durable index); the term never decreases; votedFor
+ * is set at most once per term.
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/environment.js';
@@ -38,24 +38,32 @@ export interface Candidate {
 
 export interface Transfer {
   readonly to: MemberId;
-  /** Given up after an election timeout (thesis 3.10). */
+  /**
+   * The ticks since the transfer started. It is aborted after an election timeout (thesis 3.10).
+   */
   ticks: number;
-  /** The order to campaign has been sent. */
+  /** True once TimeoutNow has been sent to the target. */
   ordered: boolean;
 }
 
 export interface Leader {
   readonly role: 'leader';
-  /** The no-op that opened this leadership. Reads and changes of membership wait until it is committed. */
+  /**
+   * The index of the leader's initial no-op. Reads and membership changes wait until it is
+   * committed.
+   */
   readonly firstIndex: Index;
-  /** Everyone in the configuration but this member. */
+  /** The replication progress of every other member of the configuration. */
   readonly progress: Map<MemberId, Progress>;
   readonly reads: ReadRounds;
-  /** Highest index that a follower was told: it may show it to clients before this member knows that it is committed. */
+  /**
+   * The highest commit index sent to any follower. A follower may serve it to clients before the
+   * leader knows that it is committed.
+   */
   toldIndex: Index;
   heartbeatTicks: number;
   quorumTicks: number;
-  /** Heartbeats leave with the next Ready. */
+  /** True if heartbeats must be sent with the next Ready. */
   heartbeatDue: boolean;
   transfer: Transfer | undefined;
   /** Bytes of entries that are in the log and not committed. */
@@ -63,8 +71,9 @@ export interface Leader {
 }
 
 /**
- * `sick` (its disk is slow or failing): votes and acknowledges, but never leads. `quarantined` (its log was
- * damaged): gives no votes either, for it may have forgotten entries that it once acknowledged.
+ * A member's health for Raft. A `sick` member has a slow or failing disk: it votes and acknowledges
+ * entries, but never campaigns. A `quarantined` member had a damaged log: it does not vote either,
+ * because it may have lost entries that it once acknowledged.
  */
 export type Fitness = 'fit' | 'sick' | 'quarantined';
 
@@ -81,31 +90,46 @@ export interface ConsensusState {
   readonly forwarded: ForwardedReads;
   term: Term;
   votedFor: MemberId | undefined;
-  /** Dropped whenever the term changes or the leader falls silent (build rule R24). */
+  /**
+   * The current leader. It is cleared when the term changes or the leader times out (build rule
+   * R24).
+   */
   leader: MemberId | undefined;
   phase: Phase;
   fitness: Fitness;
-  /** Highest index known to be on a quorum, as far as this log reaches. */
+  /** The highest index known to be stored on a quorum, capped at the end of the local log. */
   commitIndex: Index;
-  /** The leader has said that entries up to here are committed once this member's disk has them. */
+  /**
+   * The leader has announced that entries up to this index are committed once they are durable on
+   * this member.
+   */
   promisedIndex: Index;
-  /** Committed entries up to here were handed out to be applied. */
+  /** The last committed index that was handed to the driver to apply. */
   deliveredIndex: Index;
-  /** The state machine has reported this far. */
+  /** The last index that the state machine has reported as applied. */
   appliedIndex: Index;
-  /** Ticks since the leader was heard, or since this member last campaigned or voted. */
+  /** The ticks since this member last heard from the leader, campaigned or voted. */
   electionTicks: number;
-  /** Drawn anew each time, so that two members rarely campaign together (thesis 3.4). */
+  /**
+   * The randomized election timeout. It is redrawn on each reset, so that two members rarely
+   * campaign together (thesis 3.4).
+   */
   electionTimeout: number;
-  /** The leader has closed its connection and does not answer a redial: loyalty ends at once. */
+  /**
+   * True if the leader closed its connection and redialing failed. This ends leader stickiness
+   * immediately.
+   */
   leaderLost: boolean;
-  /** Ticks until the fast campaign that follows the loss of a leader. */
+  /** The ticks until the fast campaign that follows the loss of the leader. */
   fastCampaignTicks: number | undefined;
-  /** The term in which the one fast campaign was spent. */
+  /** The term in which this member last ran a fast campaign. Only one is allowed per term. */
   fastCampaignTerm: Term | undefined;
-  /** A pre-vote request that loyalty made us ignore; answered after all if the leader is lost. */
+  /**
+   * A pre-vote request that was ignored because of leader stickiness. It is processed if the leader
+   * turns out to be down.
+   */
   ignoredRequest: VoteRequest | undefined;
-  /** The state is being fetched; until it is there, appends are ignored. */
+  /** The snapshot that is being fetched. Appends are ignored until it is installed. */
   installing: InstallOrder | undefined;
 }
 
@@ -155,7 +179,10 @@ export function resetElectionTimer(state: ConsensusState): void {
   state.electionTimeout = electionTicksMin + random.below(electionTicksMax - electionTicksMin + 1);
 }
 
-/** `term` may be the current one: then a campaign or a leadership ends, and the vote stays. */
+/**
+ * Makes this member a follower. If `term` is the current term, a campaign or leadership ends and
+ * the vote is kept.
+ */
 export function becomeFollower(
   state: ConsensusState,
   term: Term,
@@ -172,7 +199,9 @@ export function startTerm(state: ConsensusState, term: Term, votedFor: MemberId 
   state.outbox.dropPromises();
 }
 
-/** Whoever changes role forgets whom it followed and fails the reads that were on their way. */
+/**
+ * Switches role. This resets the known leader and the election timer, and fails all pending reads.
+ */
 export function changePhase(
   state: ConsensusState,
   phase: Phase,
@@ -196,7 +225,10 @@ function failReads(state: ConsensusState): void {
   }
 }
 
-/** A message of the current term's leader: there is one leader a term, so every rival role ends. */
+/**
+ * Handles a message from the current term's leader. There is one leader per term, so a candidate
+ * becomes a follower.
+ */
 export function hearLeader(state: ConsensusState, leader: MemberId): void {
   if (state.phase.role !== 'follower' || state.leader !== leader) {
     becomeFollower(state, state.term, leader);
@@ -209,8 +241,9 @@ export function hearLeader(state: ConsensusState, leader: MemberId): void {
 }
 
 /**
- * Learners, the sick and those that still fetch the state never campaign. A member that is on its way out may have to,
- * until that is committed: it can be the only one whose log is long enough (thesis 4.2.2).
+ * Returns whether this member may start an election. Learners, unhealthy members and members that
+ * are fetching a snapshot never do. A member that is being removed may campaign until its removal
+ * is committed, because it can be the only one with a long enough log (thesis 4.2.2).
  */
 export function mayCampaign(state: ConsensusState): boolean {
   const { configurations, commitIndex, fitness, installing, self } = state;
@@ -218,7 +251,10 @@ export function mayCampaign(state: ConsensusState): boolean {
   return configurations.mayNeed(self, commitIndex);
 }
 
-/** Everything that enters the log passes here, so that the configuration follows it. */
+/**
+ * Appends a batch to the log. All appends go through here, so that the configuration history stays
+ * in sync.
+ */
 export function appendRun(state: ConsensusState, run: Run): void {
   state.log.append(run);
   state.configurations.append(run);
@@ -233,7 +269,7 @@ export function truncateLog(state: ConsensusState, from: Index): void {
   if (from <= state.promisedIndex) state.promisedIndex = NO_INDEX;
 }
 
-/** Never back, never past the log. */
+/** Advances the commit index. It never decreases and never exceeds the last log index. */
 export function commitTo(state: ConsensusState, index: Index): void {
   const to = asIndex(Math.min(index, state.log.lastIndex));
   if (to > state.commitIndex) state.commitIndex = to;
@@ -248,29 +284,38 @@ export interface RaftLimits {
 
 export interface InitialState {
   readonly hardState: HardState;
-  /** The trim point: its configuration is the base. At bootstrap index 0, term 0 and the founders. */
+  /**
+   * The snapshot at the trim point, with the base configuration. At bootstrap it has index 0, term
+   * 0 and the initial members.
+   */
   readonly snapshot: SnapshotMeta;
-  /** The durable log behind the trim point. */
+  /** The durable log batches after the trim point. */
   readonly runs: readonly Run[];
-  /** What the state machine holds already; `committed` starts behind it. */
+  /**
+   * The last index that the state machine has already applied. `Ready.committed` starts after it.
+   */
   readonly appliedIndex: Index;
 }
 
+/**
+ * The options from which a `Raft` is created. Ticks are abstract. At the usual 15 ms per tick, the
+ * defaults give a heartbeat every 75 ms and an election timeout of 450–750 ms.
+ */
 export interface RaftOptions {
   readonly self: MemberId;
   readonly random: Random;
   readonly heartbeatTicks: number;
-  /** Also: how long a follower stays loyal to a leader, and how often a leader checks its quorum. */
+  /**
+   * The minimum election timeout. It is also the duration of leader stickiness and the interval of
+   * the leader's quorum check.
+   */
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
   readonly limits: RaftLimits;
   readonly initial: InitialState;
 }
 
-/**
- * What a `Raft` is built from. Ticks are abstract; at the usual 15 ms the defaults are a heartbeat every 75 ms and
- * elections after 450–750 ms of silence.
- */
+/** The default limits for Raft appends, in-flight windows and uncommitted entries. */
 export const RAFT_LIMITS_DEFAULT: RaftLimits = {
   appendBytesMax: RAFT_APPEND_BYTES_MAX,
   inflightAppendsMax: RAFT_INFLIGHT_APPENDS_MAX,
@@ -284,26 +329,28 @@ export interface ConfirmedRead {
 }
 
 export interface InstallOrder {
-  /** The member to fetch the state from. */
+  /** The member to fetch the snapshot from. */
   readonly from: MemberId;
-  /** What it has at least; the state fetched may be newer. */
+  /** The oldest acceptable snapshot. The fetched one may be newer. */
   readonly snapshot: SnapshotMeta;
 }
 
-/** What has collected since the last time. */
+/** The output that Raft has produced since the last Ready. */
 export interface Collected {
-  /** At once: a leader's appends leave in parallel with its own write. */
+  /**
+   * Messages to send immediately. A leader's appends are sent in parallel with its own disk write.
+   */
   readonly send: readonly RaftMessage[];
-  /** Only after `write` and all earlier writes are durable. */
+  /** Messages to send only after `write` and all earlier writes are durable. */
   readonly sendAfterPersist: readonly RaftMessage[];
-  /** To be served when the index is applied. */
+  /** Confirmed reads, each to be served once its index is applied. */
   readonly reads: readonly ConfirmedRead[];
-  /** Reads without an answer; ask again under a new id. */
+  /** The ids of failed reads. Retry each under a new id. */
   readonly readsFailed: readonly number[];
   readonly install: InstallOrder | undefined;
 }
 
-/** What consensus has to say while it steps, until `takeReady` takes it all. */
+/** Buffers Raft's output until `takeReady` collects it. */
 class Outbox {
   #send: RaftMessage[] = [];
   #afterPersist: RaftMessage[] = [];
@@ -315,7 +362,7 @@ class Outbox {
     this.#send.push(message);
   }
 
-  /** For what must not be said before this member's own state is durable. */
+  /** Queues a message that must not be sent before this member's own state is durable. */
   sendAfterPersist(message: RaftMessage): void {
     const last = this.#afterPersist.at(-1);
     if (last !== undefined && message.type === 'appendResponse' && supersedes(message, last)) {
@@ -324,7 +371,10 @@ class Outbox {
     this.#afterPersist.push(message);
   }
 
-  /** The term is over: what was to be said in it may speak of entries that are replaced before they are written. */
+  /**
+   * Drops the messages that wait for durability when the term ends, because they may acknowledge
+   * entries that are replaced before being written.
+   */
   dropPromises(): void {
     this.#afterPersist = [];
   }
@@ -368,7 +418,10 @@ class Outbox {
   }
 }
 
-/** One acknowledgement of the highest index says as much as several. */
+/**
+ * Returns whether a new acknowledgement makes the previous one redundant, because it covers at
+ * least the same index and round.
+ */
 function supersedes(next: AppendResponse, last: RaftMessage): boolean {
   return (
     last.type === 'appendResponse' &&

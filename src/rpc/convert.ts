@@ -1,6 +1,7 @@
 /**
- * Messages of rollcall.v1 ⇄ the vocabulary of `types`, for both sides. Pure and total: numbers out of
- * an enum's range become its first value, an absent stat a stat of zeros.
+ * Converts between rollcall.v1 protobuf messages and the domain types in `model`, for both client
+ * and server. The functions are pure and never throw: an out-of-range enum number becomes a default
+ * value, and a missing stat becomes all zeros.
  */
 import type * as wire from '../gen/index.js';
 import { NO_CALLS } from '../lib/latency-histogram.js';
@@ -24,7 +25,7 @@ import {
 import type { ServiceSettings } from '../model/settings.js';
 import type { Outgoing } from './message-types.js';
 
-/** In the order of the numbers of their enums. */
+/** Node kinds and event types, indexed by their protobuf enum number. */
 export const NODE_KINDS: readonly NodeKind[] = ['persistent', 'ephemeral', 'container', 'ttl'];
 export const EVENT_TYPES: readonly EventType[] = ['created', 'changed', 'deleted', 'overridden'];
 const CAUSES: readonly Cause[] = [
@@ -80,13 +81,16 @@ export function nodeMessage(node: Pick<TreeNode, 'path' | 'data' | 'stat'>): Out
   return { path, data, stat: statMessage(node.stat), nullData: data === NULL_DATA };
 }
 
-/** The data stay views on the received bytes. */
+/** Converts a node message. The node's data is a view of the received buffer, not a copy. */
 export function nodeFrom(message: wire.Node, override?: wire.Override): TreeNode {
   const node = { path: message.path, data: dataFrom(message), stat: statFrom(message.stat) };
   return override === undefined ? node : { ...node, override: overrideFrom(override) };
 }
 
-/** Of a node, or of a request that gives it some. */
+/**
+ * Returns the data of a node message or of a write request, mapping the `nullData` flag to
+ * `NULL_DATA`.
+ */
 export function dataFrom({ data, nullData }: Pick<wire.Node, 'data' | 'nullData'>): Uint8Array {
   return nullData ? NULL_DATA : data;
 }
@@ -114,7 +118,10 @@ function eventMessage(event: TreeEvent): Outgoing<wire.Event> {
   };
 }
 
-/** Access lists are the member's business: a client's events carry none. */
+/**
+ * Converts an event batch on the client. The events have no ACL, because only members evaluate
+ * ACLs.
+ */
 export function eventsFrom(message: wire.Events): EventBatch {
   const revision = asRevision(message.revision);
   return { revision, events: message.events.map((event, i) => eventFrom(event, revision, i)) };
@@ -143,7 +150,10 @@ export function stateNumber(state: InstanceState): number {
   return INSTANCE_STATES.indexOf(state) + 1;
 }
 
-/** Undefined: unspecified, or a state of a later version. */
+/**
+ * Converts an instance state enum number. Returns undefined if it is unspecified or comes from a
+ * later version.
+ */
 export function stateFrom(state: number): InstanceState | undefined {
   return INSTANCE_STATES[state - 1];
 }
@@ -171,7 +181,8 @@ export function filterMessage(
 export function instanceFrom(message: wire.Instance): Instance {
   const { override } = message;
   return {
-    // By their names: what a message left out is found in its prototype only.
+    // Copy the fields by name instead of spreading the message, because the defaults of omitted
+    // fields exist only on its prototype.
     ...statedOf(message),
     service: message.service,
     id: message.id,
@@ -192,7 +203,10 @@ export function instanceFrom(message: wire.Instance): Instance {
   };
 }
 
-/** For 64-bit fields: whole, and an endless age the largest that the field holds. */
+/**
+ * Converts milliseconds for a 64-bit integer field: rounds to a non-negative integer, and maps
+ * Infinity to the largest safe integer.
+ */
 export function wholeMs(ms: number): number {
   return Number.isFinite(ms) ? Math.max(0, Math.round(ms)) : Number.MAX_SAFE_INTEGER;
 }

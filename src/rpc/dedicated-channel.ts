@@ -1,8 +1,13 @@
-/** A client of grpc-js with one connection that it shares with nobody, and that ends with it. */
+/**
+ * Creates a grpc-js client with a dedicated connection, which is not shared with other clients and
+ * closes with the client.
+ */
 import * as grpc from '@grpc/grpc-js';
 import { dialledWhileWanted } from './dial-policy.js';
 
-/** Neither a connection that others of this process hold already, nor a proxy in between. */
+/**
+ * Channel options that disable connection sharing within the process and the use of an HTTP proxy.
+ */
 const OPTIONS: grpc.ChannelOptions = {
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_http_proxy': 0,
@@ -10,7 +15,7 @@ const OPTIONS: grpc.ChannelOptions = {
   'grpc.service_config_disable_resolution': 1,
 };
 
-/** That of the machine, whatever a test puts in its place later. */
+/** Capture the real `setImmediate`, so that fake timers installed by a test do not replace it. */
 const { setImmediate } = globalThis;
 
 export function openClient(
@@ -23,9 +28,10 @@ export function openClient(
 }
 
 /**
- * grpc-js resolves an address that needs no lookup in a turn of its own, and begins a connection there though the channel was
- * closed meanwhile: one that nobody closes any more. Nor may a channel be closed while it tells of its state. So it is closed
- * in a turn of its own, behind what is under way.
+ * Closes a client in a later event-loop iteration, to work around two grpc-js problems. It resolves
+ * an IP address in a separate iteration and then connects even if the channel was closed in
+ * between, which leaks the connection. Also, a channel must not be closed from within its own state
+ * change callback.
  */
 export function closeClient(client: grpc.Client): void {
   setImmediate(() => client.close());

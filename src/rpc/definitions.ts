@@ -1,6 +1,7 @@
 /**
- * The public API as both sides use it: service definitions and codecs of rollcall.v1. Loaded from the
- * .proto files at first use, because the command line must not pay for it before it calls anybody.
+ * Service definitions and codecs of the public rollcall.v1 API, shared by client and server. They
+ * are loaded from the .proto files on first use, so that CLI commands that make no calls do not pay
+ * for them.
  */
 import type { Messages, Services } from '../gen/index.js';
 import type { Codec } from './message-types.js';
@@ -52,7 +53,13 @@ function serviceOf<Name extends keyof Services & string>(name: Name): Services[N
 
 /** The trailer in which a failed call carries its ErrorDetail. */
 export const ERROR_TRAILER = 'rollcall-error-bin';
-/** The header that names the history: of the answer, and of the revisions that a request brings. */
+/**
+ * The metadata header that carries the cluster epoch. In a response, it is the member's epoch; in a
+ * request, it is the epoch that the request's revisions belong to.
+ */
 export const HISTORY_HEADER = 'rollcall-cluster-epoch';
-/** In which namespace a call is; without it that of its token, or the default one. */
+/**
+ * The metadata header that selects a call's namespace. Without it, the call uses its token's
+ * namespace, or the default namespace.
+ */
 export const NAMESPACE_HEADER = 'rollcall-namespace';

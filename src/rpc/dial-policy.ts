@@ -1,26 +1,41 @@
 /**
- * Connections of grpc-js that are made only while somebody wants them. When one is refused, grpc-js notes at once that it
- * is to be tried again, and does so even if its client was closed meanwhile: that connection stays until the server ends
- * it. Here it is asked for anew only after the pause between two attempts, by whoever still wants it then. Nor does
- * grpc-js end an attempt that nobody answers, as on a dead machine or, over TLS, a process that hangs: it kept programs
- * alive for minutes after their last word.
+ * A grpc-js load balancing policy that dials only while a client still needs the connection. It
+ * works around two connection leaks:
+ *
+ * - After a refused connection, grpc-js immediately queues a retry and runs it even if the client
+ *   has been closed. That connection stays open until the server closes it. With this policy, a
+ *   retry is requested only after the backoff, and only by a client that still needs it.
+ * - grpc-js never cancels an unanswered connection attempt, as to a dead machine or, with TLS, a
+ *   hung process. Such attempts kept programs alive for minutes after they had finished.
  */
 import type { experimental } from '@grpc/grpc-js';
 
-/** Any copy of it, ours or an application's. */
+/**
+ * The parts of grpc-js that this module uses. They may come from Rollcall's copy of the package or
+ * from an application's.
+ */
 type GrpcJs = Pick<typeof import('@grpc/grpc-js'), 'experimental' | 'connectivityState'>;
 type Connection = experimental.SubchannelInterface;
 type Policy = experimental.LoadBalancer;
 
 const POLICY = 'rollcall_while_wanted';
-/** In `grpc.service_config`, for a client of a copy of grpc-js that knows the policy. */
+/**
+ * The `grpc.service_config` value that selects this policy. The policy must be registered with the
+ * client's copy of grpc-js.
+ */
 const CONFIG = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });
 
 type Wrapper = new (connection: Connection) => Connection;
-/** One class for each copy: calls pass through its objects. */
+/**
+ * One wrapper class per copy of grpc-js. The class is reused because every call passes through its
+ * instances.
+ */
 const wrappers = new WeakMap<GrpcJs['experimental'], Wrapper>();
 
-/** The same connection, for a balancing policy. */
+/**
+ * Wraps a subchannel for a load balancing policy so that it starts connecting only when idle, and
+ * never queues a retry during backoff.
+ */
 export function whileWanted(grpc: GrpcJs, connection: Connection): Connection {
   const Wanted = wrappers.get(grpc.experimental) ?? wrapperFor(grpc);
   wrappers.set(grpc.experimental, Wanted);
@@ -35,9 +50,16 @@ function wrapperFor({ connectivityState, experimental }: GrpcJs): Wrapper {
   };
 }
 
-/** The attempts of one connection. A client that looks up its address again holds it twice for a moment. */
+/**
+ * Tracks the connection attempts of one subchannel, so that they can be aborted. It is
+ * reference-counted, because a client briefly holds the subchannel twice when it re-resolves its
+ * address.
+ */
 class Attempts {
-  /** What grpc-js gives to `net.connect`. */
+  /**
+   * The address object that grpc-js passes to `net.connect`. Setting its `signal` makes the attempt
+   * abortable.
+   */
   readonly #address: { signal?: AbortSignal };
   #last = new AbortController();
   #holders = 0;
@@ -55,7 +77,10 @@ class Attempts {
     this.#holders++;
   }
 
-  /** `isUnderWay`: a connection that was made is left to grpc-js, which lets calls end first. */
+  /**
+   * Drops a reference, and aborts the attempt if it was the last one and the subchannel is still
+   * connecting. An established connection is left to grpc-js, which lets its calls finish first.
+   */
   letGo(isUnderWay: boolean): void {
     if (--this.#holders === 0 && isUnderWay) this.#last.abort();
   }
@@ -64,8 +89,9 @@ class Attempts {
 type Make = experimental.ChannelControlHelper['createSubchannel'];
 
 /**
- * Answers how to make connections that are given up together with the attempt that is under way. It is called once for each copy
- * of grpc-js: a new class for each client would keep V8 from optimizing the calls through it.
+ * Returns a decorator for `createSubchannel` whose subchannels abort their pending connection
+ * attempt when they are released. Call it once per copy of grpc-js, because a new class for each
+ * client would keep V8 from optimizing calls through it.
  */
 function endingWithAttempt({ connectivityState, experimental }: GrpcJs): (make: Make) => Make {
   class Ending extends experimental.BaseSubchannelWrapper {
@@ -104,14 +130,20 @@ function endingWithAttempt({ connectivityState, experimental }: GrpcJs): (make: 
 const attemptsOf = new WeakMap<object, Attempts>();
 const known = new WeakSet<GrpcJs['experimental']>();
 
-/** Options of a client that has one connection, of this kind. */
+/**
+ * Returns the channel options that select this dial policy for a single-connection client.
+ * Registers the policy on first use.
+ */
 export function dialledWhileWanted(grpc: GrpcJs): { readonly 'grpc.service_config': string } {
   if (!known.has(grpc.experimental)) register(grpc);
   known.add(grpc.experimental);
   return { 'grpc.service_config': CONFIG };
 }
 
-/** Otherwise as grpc-js does it by itself. */
+/**
+ * Registers the policy with a copy of grpc-js. Apart from dialing, it behaves like the default
+ * `pick_first` policy.
+ */
 function register(grpc: GrpcJs): void {
   const { experimental } = grpc;
   const first = experimental.parseLoadBalancingConfig({ pick_first: {} });

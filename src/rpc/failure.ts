@@ -1,6 +1,7 @@
 /**
- * Failures on the wire: `RollcallError` ⇄ ErrorDetail, and the words for every refusal of the tree.
- * Text is for people; nothing is ever decided by it.
+ * Error serialization: converts between `RollcallError` and the ErrorDetail protobuf message, and
+ * formats a message for every state machine rejection. Messages are for people; no logic may depend
+ * on their text.
  */
 import { type ErrorDetail, FailureOutcome } from '../gen/index.js';
 import {
@@ -14,14 +15,17 @@ import type { Refused } from '../model/outcome.js';
 import { parentPath } from '../model/path.js';
 import type { Outgoing } from './message-types.js';
 
-/** `what`: the path that it is about, or what the tree says of it. */
+/**
+ * Message formatter for each rejection code. The argument is the affected path, or a description
+ * supplied by the state machine.
+ */
 const REFUSAL_TEXTS: Readonly<Record<RefusalCode, (what: string) => string>> = {
   NO_NODE: (what) => `${what} does not exist`,
   NODE_EXISTS: (what) => `${what} exists already`,
   NO_PARENT: (what) =>
     `${parentPath(what) ?? 'the parent'} does not exist: create it before ${what}`,
   BAD_VERSION: (what) => `${what} has another version: read it again`,
-  // Of a namespace the tree says itself what is in it.
+  // For a non-empty namespace, the state machine supplies the complete message.
   NOT_EMPTY: (what) => (what.startsWith('/') ? `${what} has children: delete them first` : what),
   NO_CHILDREN_FOR_EPHEMERALS: (what) => `an ephemeral node cannot have children: ${what}`,
   GUARD_FAILED: (what) => `a guard of the transaction does not hold: ${what}`,
@@ -45,7 +49,10 @@ export function refusalText({ code, detail }: Refused): string {
   return REFUSAL_TEXTS[code](detail);
 }
 
-/** `position`: of the guard or operation of a transaction that refused. */
+/**
+ * Converts an error to its wire form. `position` is the index of the transaction guard or operation
+ * that failed.
+ */
 export function errorDetail(error: RollcallError, position = 0): Outgoing<ErrorDetail> {
   return {
     code: error.code,
@@ -61,13 +68,16 @@ export function errorDetail(error: RollcallError, position = 0): Outgoing<ErrorD
   };
 }
 
-/** The text without the code that the error puts in front. */
+/** Returns the error message without its leading "CODE: " prefix. */
 export function plainText(error: RollcallError): string {
   const prefix = `${error.code}: `;
   return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message;
 }
 
-/** `endpoint`: the member that answered, HOST:PORT. */
+/**
+ * Converts a received ErrorDetail to a `RollcallError`. `endpoint` is the HOST:PORT of the member
+ * that responded.
+ */
 export function errorFrom(
   detail: ErrorDetail,
   endpoint?: string,
@@ -84,7 +94,10 @@ export function errorFrom(
   });
 }
 
-/** Given by one guard or operation of a transaction, never to the whole: the first position is 0, too. */
+/**
+ * Error codes that always come from a single guard or operation of a transaction. For these codes,
+ * position 0 means the first step rather than "no position".
+ */
 const BY_STEP: ReadonlySet<string> = new Set<RefusalCode>([
   'NO_NODE',
   'NODE_EXISTS',
@@ -97,7 +110,7 @@ const BY_STEP: ReadonlySet<string> = new Set<RefusalCode>([
   'QUOTA_EXCEEDED',
 ]);
 
-/** A code of a later version is treated as the nearest that this version knows. */
+/** Maps an unknown error code from a newer version to the closest code that this version knows. */
 function codeFrom(detail: ErrorDetail): ErrorCode {
   const known = ERROR_CODES.find((code) => code === detail.code);
   return known ?? (detail.retryable ? 'UNAVAILABLE' : 'INTERNAL');

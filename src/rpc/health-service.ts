@@ -1,6 +1,7 @@
 /**
- * A service that is not ours alone, in the form that grpc-js and its companions know: plain objects, made by their own
- * loader. From the schema that the code carries, so that no file is looked for at run time.
+ * The standard gRPC health service, loaded with proto-loader so that its messages are the plain
+ * objects that grpc-js and related packages expect. The schema is embedded in the code, so no
+ * .proto file is read at run time.
  */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { fromJSON } from '@grpc/proto-loader';
@@ -12,7 +13,7 @@ const NAME = 'grpc.health.v1.Health';
 
 let health: ServiceDefinition | undefined;
 
-/** `grpc.health.v1.Health`, with its enums as text. */
+/** Returns the `grpc.health.v1.Health` service definition, with enum values as strings. */
 export function healthService(): ServiceDefinition {
   health ??= load();
   return health;

@@ -1,4 +1,7 @@
-/** The messages of the public API as JSON has them: the same names, enums by theirs, bytes in base64. */
+/**
+ * JSON mapping of the public API messages: field names are unchanged, enums are written by name,
+ * and bytes are base64.
+ */
 import protobuf from 'protobufjs';
 import type { Messages } from '../gen/index.js';
 import { invalid } from '../model/errors.js';
@@ -9,14 +12,14 @@ import { typesOf } from './schema.js';
 type Name = keyof Messages & string;
 type Json = Readonly<Record<string, unknown>>;
 
-/** With every field: one that holds no message is null. */
+/** Serialization options that emit every field. An unset message field becomes null. */
 const WHOLE = { enums: String, longs: Number, bytes: String, defaults: true };
 
 export function toJson<Of extends Name>(name: Of, message: Outgoing<Messages[Of]>): Json {
   return typeOf(name).toObject(message as protobuf.Message, WHOLE);
 }
 
-/** Throws INVALID_ARGUMENT, with the field that is wrong. */
+/** Parses a message from JSON. Throws INVALID_ARGUMENT naming the invalid field. */
 export function fromJson<Of extends Name>(name: Of, json: unknown): Messages[Of] {
   const { encode, decode, problem } = codec(name);
   const message = withNumbers(typeOf(name), json) as Outgoing<Messages[Of]>;
@@ -25,7 +28,7 @@ export function fromJson<Of extends Name>(name: Of, json: unknown): Messages[Of]
   return decode(encode(message));
 }
 
-/** In the order of the .proto file. */
+/** Returns the field names of a message, in the order of the .proto file. */
 export function fieldNames(name: Name): readonly string[] {
   return typeOf(name).fieldsArray.map((field) => field.name);
 }
@@ -34,7 +37,10 @@ function typeOf(name: string): protobuf.Type {
   return schema().root.lookupType(`rollcall.v1.${name}`).resolveAll() as protobuf.Type;
 }
 
-/** What is no name of an enum stays as it is, and is refused as such. */
+/**
+ * Replaces enum names with their numbers. Unknown names are left unchanged, so that validation
+ * rejects them later.
+ */
 function withNumbers(type: protobuf.Type, json: unknown): unknown {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return json;
   const entries = Object.entries(json).map(([name, value]) => {
@@ -51,7 +57,7 @@ function numbered(type: protobuf.Type | protobuf.Enum | null, value: unknown): u
   return Object.hasOwn(type.values, value) ? type.values[value] : value;
 }
 
-/** As much of JSON Schema as there is here. */
+/** The subset of JSON Schema that the API description uses. */
 export interface JsonSchema {
   readonly type?: 'string' | 'integer' | 'number' | 'boolean' | 'object' | 'array' | 'null';
   readonly description?: string;
@@ -72,10 +78,13 @@ export function objectOf(properties: Readonly<Record<string, JsonSchema>>): Json
   return { type: 'object', properties };
 }
 
-/** What the .proto files say of each message and field, by "Message" and "Message.field". */
+/** Comments from the .proto files, keyed by "Message" and "Message.field". */
 export type Comments = ReadonlyMap<string, string>;
 
-/** `sources`: texts of .proto files. Programs do without: what they carry of them has no comments. */
+/**
+ * Extracts comments from `sources`, the contents of .proto files. Not available at run time,
+ * because the embedded schemas have their comments stripped.
+ */
 export function commentsIn(sources: readonly string[]): Comments {
   const found = new Map<string, string>();
   const add = (name: string, { comment }: { readonly comment: string | null }) => {
@@ -92,12 +101,15 @@ export function commentsIn(sources: readonly string[]): Comments {
   return found;
 }
 
-/** Of these messages, and of all that stand in them, by their names. */
+/**
+ * Returns JSON schemas, keyed by message name, for the named messages and every message they
+ * reference.
+ */
 export function messageSchemas(
   names: Iterable<string>,
   comments: Comments,
 ): Readonly<Record<string, JsonSchema>> {
-  // A set is walked through what is added to it meanwhile.
+  // Iterating a Set also visits entries added during the loop, so this acts as a work queue.
   const all = new Set(names);
   const schemas: Record<string, JsonSchema> = {};
   for (const name of all) {
@@ -113,7 +125,10 @@ export function messageSchemas(
   return schemas;
 }
 
-/** One that holds no message is null. */
+/**
+ * Returns the schema of a field in a response. Message fields are nullable, because an unset one is
+ * written as null.
+ */
 function answered(field: protobuf.Field): JsonSchema {
   const schema = schemaOf(field);
   return schema.$ref === undefined ? schema : { anyOf: [schema, { type: 'null' }] };
@@ -125,7 +140,7 @@ function describedBy(description: string | undefined, schema: JsonSchema): JsonS
 
 const UINT32_MAX = 0xffff_ffff;
 
-/** Undefined: the message has no such field. */
+/** Returns the JSON schema of a field, or undefined if the message has no such field. */
 export function fieldSchema(message: Name, field: string): JsonSchema | undefined {
   const { fields } = typeOf(message);
   return Object.hasOwn(fields, field) ? schemaOf(fields[field]!) : undefined;

@@ -1,4 +1,4 @@
-/** Listening for connections: on every address that a name stands for, at one port. */
+/** TCP listener that binds one port on every address that a host name resolves to. */
 
 import { lookup } from 'node:dns/promises';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -6,13 +6,16 @@ import { formatHostPort, parseHostPort } from '../lib/net/address.js';
 import { CONNECTIONS_WAITING_MAX } from '../model/limits.js';
 
 export interface Listening {
-  /** HOST:PORT that it listens on. */
+  /** The bound address, as HOST:PORT. */
   readonly address: string;
-  /** Lets nobody in any more; who is in stays. */
+  /** Stops accepting connections. Established connections stay open. */
   close(): void;
 }
 
-/** One address of several is enough. Rejects with the code of the system when there is none. */
+/**
+ * Listens on every address that the host resolves to. Succeeds if at least one can be bound;
+ * otherwise rejects with the system error code.
+ */
 export async function listenOnAll(
   address: string,
   accept: (socket: Socket) => void,
@@ -48,14 +51,15 @@ function listen(
     listener.once('error', reject);
     listener.listen({ ...at, backlog: CONNECTIONS_WAITING_MAX }, () => {
       listener.off('error', reject);
-      // Out of descriptors, for one: who waits is let in later.
+      // Ignore accept errors, such as running out of file descriptors. Pending connections are
+      // accepted later.
       listener.on('error', () => {});
       resolve(listener);
     });
   });
 }
 
-/** Callers look at the code. */
+/** Wraps a bind error and preserves its `code`, which callers inspect. */
 function listenError(cause: Error & { readonly code?: unknown }, address: string): Error {
   const error = new Error(`cannot listen on ${address}: ${cause.message}`, { cause });
   return Object.assign(error, { code: cause.code });

@@ -1,25 +1,31 @@
 /**
- * The types that the generated message types are built from. A decoded message has every field: 64-bit
- * fields and enums are numbers, bytes are views on the received buffer, absent messages and members of
- * a oneof are undefined. Defaults are read through the prototype, so a decoded message must not be
- * spread or cloned: read its fields. What is sent may leave out anything.
+ * Base types for the generated protobuf message types. A decoded message has every field: 64-bit
+ * fields and enums are numbers, bytes are views of the received buffer, and absent messages and
+ * oneof members are undefined. Defaults are inherited from the prototype, so a decoded message must
+ * not be spread or cloned; read its fields instead. An outgoing message may omit any field.
  */
 
-/** A message to be sent: absent fields mean their defaults. */
+/** A message to send. Omitted fields take their protobuf defaults. */
 export type Outgoing<T> = T extends Uint8Array | string | number | boolean | null | undefined
   ? T
   : T extends readonly (infer Item)[]
     ? readonly Outgoing<Item>[]
     : { readonly [Key in keyof T]?: Outgoing<T[Key]> | undefined };
 
-/** A method in the shape that grpc-js takes. A Buffer to be sent is already encoded. */
+/**
+ * A method definition in the form that grpc-js expects. The serializers treat a Buffer as already
+ * encoded.
+ */
 export interface Method<Request, Response> {
   readonly path: string;
   readonly originalName: string;
   readonly requestStream: boolean;
   readonly responseStream: boolean;
   readonly requestSerialize: (message: Buffer | Outgoing<Request>) => Buffer;
-  /** Why this cannot be sent, as `.field: what is wanted`. */
+  /**
+   * Validates an outgoing request. Returns an error of the form `.field: expectation`, or undefined
+   * if the request is valid.
+   */
   readonly requestProblem: (message: Outgoing<Request>) => string | undefined;
   readonly requestDeserialize: (bytes: Buffer) => Request;
   readonly responseSerialize: (message: Buffer | Outgoing<Response>) => Buffer;
@@ -27,10 +33,13 @@ export interface Method<Request, Response> {
 }
 
 export interface Codec<Message> {
-  /** A Buffer passes through unchanged. */
+  /** Encodes a message. A Buffer is treated as already encoded and returned unchanged. */
   encode(message: Buffer | Outgoing<Message>): Buffer;
-  /** Why this cannot be sent, as `.field: what is wanted`; encoding does not look. */
+  /**
+   * Validates an outgoing message, which `encode` does not do. Returns an error of the form
+   * `.field: expectation`, or undefined if the message is valid.
+   */
   readonly problem: (message: Outgoing<Message>) => string | undefined;
-  /** Throws on anything malformed and on 64-bit numbers above 2^53 − 1. */
+  /** Decodes a message. Throws on malformed input and on 64-bit numbers above 2^53 − 1. */
   decode(bytes: Uint8Array): Message;
 }

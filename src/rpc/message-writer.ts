@@ -1,13 +1,14 @@
 /**
- * Writes protobuf messages straight into one growing buffer: for the few messages that make up nearly
- * all traffic, where building objects for a general encoder costs more than everything else. Fields
- * that have their default are left out. A tag is (field number << 3) | wire type, as in the spec.
+ * Fast protobuf encoder that writes directly into one growing buffer. It is used for the few
+ * messages that make up nearly all traffic, where building objects for a generic encoder would
+ * dominate the cost. Fields with default values are omitted. A tag is (field number << 3) | wire
+ * type, as in the protobuf specification.
  */
 const CAPACITY = 4096;
-/** A buffer that grew beyond this is not kept for the next message. */
+/** A buffer that has grown beyond this size is not reused for the next message. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 const TWO_31 = 0x8000_0000;
-/** The longest varint of a number below 2^53, and its tag. */
+/** Maximum encoded size of a tag plus a varint below 2^53. */
 const NUMBER_BYTES_MAX = 12;
 const SHORT_TEXT = 32;
 
@@ -19,14 +20,18 @@ export class MessageWriter {
     return this.#length;
   }
 
-  /** What was written since the last time, the caller's to keep. */
+  /**
+   * Returns the bytes written since the previous call and resets the writer. The caller owns the
+   * result.
+   */
   take(): Buffer {
     const length = this.#length;
     const bytes = this.#bytes;
     this.#length = 0;
     if (bytes.length > KEPT_BYTES_MAX) {
       this.#bytes = Buffer.allocUnsafe(CAPACITY);
-      // A large value is most of its message: copying it once more would cost as much as writing it.
+      // Hand over the buffer itself if the message fills most of it: copying a large value again
+      // would cost as much as writing it.
       if (2 * length > bytes.length) return bytes.subarray(0, length);
     }
     const message = Buffer.allocUnsafe(length);
@@ -34,12 +39,12 @@ export class MessageWriter {
     return message;
   }
 
-  /** A number that is absent when it is 0. */
+  /** Writes an unsigned integer field, omitting it if the value is 0. */
   uint(tag: number, value: number): void {
     if (value !== 0) this.present(tag, value);
   }
 
-  /** A member of a oneof: written even when it is 0. */
+  /** Writes an unsigned integer field even if the value is 0, as a oneof member requires. */
   present(tag: number, value: number): void {
     this.#reserve(NUMBER_BYTES_MAX);
     this.#varint(tag);
@@ -56,7 +61,7 @@ export class MessageWriter {
     if (bytes.length > 0) this.block(tag, bytes);
   }
 
-  /** Bytes or an encoded message, written even when empty. */
+  /** Writes a length-delimited field (bytes or an encoded message), even if it is empty. */
   block(tag: number, bytes: Uint8Array): void {
     this.#reserve(NUMBER_BYTES_MAX + bytes.length);
     this.#varint(tag);
@@ -65,14 +70,17 @@ export class MessageWriter {
     this.#length += bytes.length;
   }
 
-  /** A nested message begins; `end` takes what this returns. */
+  /** Starts a nested message. Pass the returned offset to `end`. */
   begin(tag: number): number {
     this.#reserve(NUMBER_BYTES_MAX);
     this.#varint(tag);
     return ++this.#length;
   }
 
-  /** One byte was left for the length; a longer message is moved to make room. */
+  /**
+   * Finishes a nested message. `begin` reserved one byte for the length prefix, so the body is
+   * shifted if the prefix needs more.
+   */
   end(start: number): void {
     const length = this.#length - start;
     if (length >= 0x80) this.#makeRoom(start, varintLength(length) - 1);
@@ -88,7 +96,10 @@ export class MessageWriter {
     this.#length += more;
   }
 
-  /** False when the text is not all ASCII; then nothing was written. */
+  /**
+   * Fast path for short ASCII strings. Writes nothing and returns false if the text contains other
+   * characters.
+   */
   #ascii(tag: number, text: string): boolean {
     this.#reserve(NUMBER_BYTES_MAX + text.length);
     const start = this.#length;
@@ -106,7 +117,7 @@ export class MessageWriter {
     return true;
   }
 
-  /** The caller has reserved the room. */
+  /** Writes a varint. The caller must have reserved enough capacity. */
   #varint(value: number): void {
     let rest = value;
     while (rest >= TWO_31) {
@@ -123,7 +134,7 @@ export class MessageWriter {
   #reserve(more: number): void {
     const needed = this.#length + more;
     if (needed <= this.#bytes.length) return;
-    // Something small follows a large value, as a rule.
+    // Allocate some slack, because small fields usually follow a large value.
     const grown = Buffer.allocUnsafe(Math.max(needed + CAPACITY, this.#bytes.length * 2));
     this.#bytes.copy(grown, 0, 0, this.#length);
     this.#bytes = grown;

@@ -1,8 +1,8 @@
 /**
- * Turns .proto files into codecs and service definitions. Uses the protobufjs types directly: the
- * copies that proto-loader makes through plain objects cost two thirds of the codec's speed. Changes
- * nothing outside the root it loads. A type is worked out when its codec is first used: a member starts with a
- * few of them, and all took a tenth of its start.
+ * Builds codecs and service definitions from .proto files. It uses protobufjs types directly,
+ * because proto-loader's conversion through plain objects costs two thirds of the codec throughput.
+ * It modifies nothing outside the root that it loads. Types are resolved lazily on first use: a
+ * member needs only a few at startup, and resolving all of them took 10% of the startup time.
  */
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs';
@@ -12,13 +12,19 @@ import type { Codec, Method, Outgoing } from './message-types.js';
 
 export interface Schema {
   readonly root: protobuf.Root;
-  /** By full name, as in rollcall.v1.Stat. */
+  /** Returns the codec for a fully qualified message name, such as rollcall.v1.Stat. */
   codec<Message>(name: string): Codec<Message>;
-  /** By full name; the methods under their names in the .proto file. */
+  /**
+   * Returns the definition for a fully qualified service name. Methods are keyed by their names in
+   * the .proto file.
+   */
   service<Service>(name: string): Service;
 }
 
-/** Of .proto files, named as an import names them. They are carried as code: a program may be bundled into one file. */
+/**
+ * Loads a schema from .proto files, named as in an import statement. The sources are embedded in
+ * the code, so that an application can be bundled into a single file.
+ */
 export function loadSchema(files: readonly string[]): Schema {
   const root = loadRoot(files);
   const codecs = new Map<string, Codec<unknown>>();
@@ -37,7 +43,7 @@ export function loadSchema(files: readonly string[]): Schema {
   };
 }
 
-/** Without its comments. */
+/** Returns the embedded source of a .proto file, with comments stripped. */
 function readProto(name: string): string {
   const source = PROTOS[name];
   assert(source !== undefined, `there is no ${name}`);
@@ -46,7 +52,7 @@ function readProto(name: string): string {
 
 export function loadRoot(files: readonly string[]): protobuf.Root {
   const root = new protobuf.Root();
-  // A set is walked through what is added to it meanwhile.
+  // Iterating a Set also visits entries added during the loop, so imports are loaded transitively.
   const names = new Set(files);
   for (const name of names) {
     const { imports = [] } = protobuf.parse(readProto(name), root, { keepCase: false });
@@ -65,8 +71,9 @@ export function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
 }
 
 /**
- * A received message with all of its fields as its own, and so are those of the messages in it: what the sender left out stands
- * in its prototype only. Such an object may be spread, printed and compared. For answers that are rare: it copies.
+ * Deep-copies a decoded message into a plain object that has every field as an own property (in a
+ * decoded message, omitted fields exist only on the prototype). The result can be spread, printed
+ * and compared. Copying is slow, so use this only for infrequent responses.
  */
 export function plainOf<Message extends object>(message: Message): Message {
   const { fieldsArray } = (message as unknown as protobuf.Message).$type;
@@ -81,7 +88,7 @@ function plainValue(value: unknown): unknown {
   return value instanceof protobuf.Message ? plainOf(value) : value;
 }
 
-/** What a codec needs besides its resolved type. */
+/** The lazily built validators that a codec needs in addition to its resolved type. */
 interface Ready {
   readonly shape: Shape;
   readonly check: OutgoingCheck;
@@ -89,7 +96,7 @@ interface Ready {
 
 const adjusted = new WeakSet<protobuf.Type>();
 
-/** With all types that it refers to. */
+/** Resolves a message type and, recursively, every type that it references. */
 function resolve(type: protobuf.Type): void {
   if (adjusted.has(type)) return;
   adjusted.add(type);
@@ -103,8 +110,10 @@ function resolve(type: protobuf.Type): void {
 type Made = (scope: object) => never;
 
 /**
- * In place of the library's own, which makes and compiles five functions of each type at once. The other three serve JSON, and checks
- * that we do ourselves: a program that has just started was on the roll a twentieth later for them.
+ * Replaces `Type.setup` of protobufjs, which generates and compiles five functions per type at
+ * once. Only the encoder and decoder are compiled here. The other three serve JSON conversion and
+ * validation that we do ourselves, and compiling them delayed the first registration of a new
+ * process by 5%.
  */
 function setUp(this: protobuf.Type): protobuf.Type {
   const types = this.fieldsArray.map((field) => field.resolve().resolvedType);
@@ -115,7 +124,10 @@ function setUp(this: protobuf.Type): protobuf.Type {
   return this;
 }
 
-/** 64-bit fields default to the number 0, not a Long; messages and members of a oneof to undefined. */
+/**
+ * Makes 64-bit fields default to the number 0 instead of a Long, and message fields and oneof
+ * members default to undefined.
+ */
 function adjustDefaults(type: protobuf.Type): void {
   const prototype = type.ctor.prototype as unknown as Record<string, unknown>;
   for (const field of type.fieldsArray) {
@@ -180,9 +192,9 @@ function createMethod(method: protobuf.Method, codec: CodecByName): Method<unkno
 const REPLACEMENT = '�';
 
 /**
- * Reads protobuf with numbers for 64-bit fields, and strictly: no number above 2^53 − 1, no string that
- * reaches past its message, no invalid UTF-8. Own class rather than configuration, because protobufjs
- * configuration is shared with everything else in the process.
+ * Strict protobuf reader that returns 64-bit fields as numbers. It rejects numbers above 2^53 − 1,
+ * strings that extend past their message, and invalid UTF-8. This is a subclass because protobufjs
+ * configuration is global to the process.
  */
 class NumberReader extends protobuf.BufferReader {
   override string(): string {
@@ -201,7 +213,7 @@ class NumberReader extends protobuf.BufferReader {
   }
 }
 
-/** Up to eight bytes: all that a number below 2^53 can need. */
+/** Reads an unsigned varint of up to eight bytes, which is enough for any number below 2^53. */
 function readUnsigned(this: protobuf.Reader): number {
   const { buf, len } = this;
   let value = 0;
@@ -225,7 +237,8 @@ function refuse(): never {
   throw new RangeError('only unsigned varints are used for 64-bit numbers');
 }
 
-// protobufjs declares these as returning Long objects, which is what they must not do here.
+// protobufjs declares these methods as returning Long objects. They are assigned outside the class
+// so that they can return numbers.
 Object.assign(NumberReader.prototype, {
   uint64: readUnsigned,
   int64: refuse,
@@ -235,9 +248,10 @@ Object.assign(NumberReader.prototype, {
 });
 
 /**
- * Writes protobuf whose text is UTF-8, whatever it is given: protobufjs writes half a character as three
- * bytes that no strict reader takes, and one instance with such a tag would end the streams of all who
- * follow its service. Anybody may have put it there: JSON can hold what UTF-8 cannot.
+ * Protobuf writer that always emits valid UTF-8. protobufjs encodes a lone surrogate as three bytes
+ * that strict readers reject, so one instance with such a tag would break the stream of every
+ * subscriber of its service. Any client can store such a string, because JSON allows lone
+ * surrogates.
  */
 class TextWriter extends protobuf.BufferWriter {
   override string(value: string): this {
@@ -251,31 +265,32 @@ const FIXED_64 = 1;
 const LENGTH = 2;
 const FIXED_32 = 5;
 const UINT32_MAX = 0xffff_ffff;
-/** Bytes of a number below 2^64. */
+/** Maximum length of a varint that encodes a 64-bit number. */
 const VARINT_BYTES_MAX = 10;
-/** The schema itself is half as deep. */
+/** Maximum message nesting depth. The deepest message in the schema needs half of this. */
 const DEPTH_MAX = 16;
 
 interface Expected {
-  /** Of the field, on its own. */
+  /** The wire type of a single, unpacked value of the field. */
   readonly wireType: number;
-  /** A repeated number may also come packed. */
+  /** True for repeated numeric fields, which may also use packed encoding. */
   readonly isPackable: boolean;
-  /** Of a number: 64 bits are for the reader to judge. */
+  /** True if the varint must fit in 32 bits. 64-bit values are range-checked by `NumberReader`. */
   readonly is32Bits: boolean;
-  /** Of a message or of a map's entries. */
+  /** Layout of the nested message or map entry; undefined for scalar fields. */
   readonly message: Shape | undefined;
 }
 
-/** The fields of a message type by number. */
+/** The fields of a message type, indexed by field number. */
 type Shape = readonly (Expected | undefined)[];
 
 const shapes = new WeakMap<protobuf.Type, Shape>();
 
 /**
- * Whether bytes are a message of a type before anything is built from them. The decoder of protobufjs goes by
- * field numbers alone: it would read a number's bytes as the length of a text, cut numbers to 32 bits, and
- * follow groups, which no sender of ours has. Strictness here is cheap: one pass, nothing allocated.
+ * Returns the layout used to validate the wire format of a message before decoding it. The
+ * protobufjs decoder looks only at field numbers: it would read a varint as a string length,
+ * truncate numbers to 32 bits, and descend into groups, which Rollcall never sends. The validation
+ * is cheap: one pass without allocations.
  */
 function shapeOf(type: protobuf.Type): Shape {
   const known = shapes.get(type);
@@ -309,7 +324,7 @@ function scalar(type: string, isRepeated: boolean): Expected {
   return { wireType, isPackable: wireType !== LENGTH && isRepeated, is32Bits, message: undefined };
 }
 
-/** Throws RangeError on what is no message of a shape. */
+/** Validates encoded bytes against a message layout. Throws RangeError if they do not match. */
 class WireCheck {
   readonly #bytes: Uint8Array;
   #at = 0;
@@ -395,18 +410,25 @@ class WireCheck {
   }
 }
 
-/** What is wrong: where, below the value, and what is wanted. undefined: nothing. */
+/**
+ * Validates a value to be sent. Returns the path of the invalid field and what was expected, or
+ * undefined if the value is valid.
+ */
 export type OutgoingCheck = (value: unknown) => string | undefined;
 
-/** What `slice` leaves of an emoji that it cuts through has no bytes in UTF-8. */
+/**
+ * Error for a lone surrogate, such as `slice` leaves when it splits an emoji. A lone surrogate
+ * cannot be encoded in UTF-8.
+ */
 const HALF_A_CHARACTER = ': it holds half a character; cut text by characters, as in [...text]';
 
 const checks = new WeakMap<protobuf.Type, OutgoingCheck>();
 
 /**
- * Whether a message can be sent as it stands. The encoder would throw on a number where text belongs, in the middle of a connection that
- * others use; it would cut numbers, and leave out a misspelt field without a word. Refuses all of that by the field's name; whether the
- * values make sense is the cluster's to say.
+ * Returns the validator for outgoing messages of a type. Without validation, the encoder would
+ * throw on a number in a string field (on a connection shared with other requests), truncate
+ * numbers, and silently drop misspelled fields. The validator reports all of these by field name.
+ * Semantic validation is left to the cluster.
  */
 function outgoingCheckOf(type: protobuf.Type): OutgoingCheck {
   const known = checks.get(type);
@@ -423,7 +445,7 @@ function messageProblem(
   value: unknown,
 ): string | undefined {
   if (!isObject(value)) return wanted('an object', value);
-  // The keys are the message's own: what is sent was written as a literal.
+  // `for...in` sees only own keys here, because outgoing messages are object literals.
   for (const name in value) {
     const found = value[name];
     if (found === undefined) continue;
@@ -467,7 +489,10 @@ function listProblem(check: OutgoingCheck, value: unknown): string | undefined {
   return undefined;
 }
 
-/** Also of the data of a node, when it is given as text. */
+/**
+ * Validates that a value is a well-formed string. Also used for node data that is passed as a
+ * string.
+ */
 export function textProblem(value: unknown): string | undefined {
   if (typeof value !== 'string') return wanted('a string', value);
   return value.isWellFormed() ? undefined : HALF_A_CHARACTER;

@@ -1,4 +1,4 @@
-/** What has happened to the cluster, as members tell it. */
+/** Converts cluster events from the protobuf form that members send to the domain model. */
 import type * as wire from '../gen/index.js';
 import type {
   BulkChangeKind,
@@ -8,7 +8,10 @@ import type {
 } from '../model/cluster-events.js';
 import { asRevision } from '../model/ids.js';
 
-/** One of a kind that only newer members know is left out. */
+/**
+ * Converts one cluster event. Returns an empty array for an event type that only newer members
+ * know.
+ */
 export function eventFrom({ time, bulkChange, leader, log }: wire.ClusterEvent): ClusterEvent[] {
   if (log !== undefined) {
     const { event, text } = log;

@@ -1,19 +1,25 @@
-/** Which refusals are worth a line in the log: whoever is refused comes again at once, often for days, and must not fill it. */
+/**
+ * Log throttle for rejected peers. A rejected peer usually retries immediately, often for days, and
+ * must not flood the log.
+ */
 import { hostOf } from '../lib/net/address.js';
 
 export interface Refused {
-  /** HOST:PORT, or the id of a member. */
+  /** The peer's HOST:PORT, or its member ID. */
   readonly peer: string;
   readonly reason: string;
 }
 
-/** Between any two lines. */
+/** Minimum interval between any two log lines. */
 const GAP_MS = 1_000;
-/** Between two that say the same. */
+/** Minimum interval between two log lines with the same host and error. */
 const REPEAT_MS = 60_000;
 
 export class RefusalLog {
-  /** When each was told, the oldest first; one a second at most, so that they are never many. */
+  /**
+   * Time at which each message was logged, oldest first. The map stays small because at most one
+   * entry is added per second.
+   */
   readonly #told = new Map<string, number>();
   #toldAt = Number.NEGATIVE_INFINITY;
 

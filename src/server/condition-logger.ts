@@ -1,4 +1,6 @@
-/** What a member says in its log about itself and the others, once each time that it becomes so. */
+/**
+ * Logs notable conditions of this member and its peers, once each time a condition becomes true.
+ */
 
 import type { Clock, Logger } from '../lib/environment.js';
 import type { MemberId } from '../model/ids.js';
@@ -20,9 +22,9 @@ interface NoticesPorts {
 
 export function createNotices({ logger, clock, diskSpace }: NoticesPorts) {
   const silence = new SilenceNotice(logger, () => clock.nowMs());
-  /** What is so, and was said. */
+  /** The conditions that are currently true and have been logged. */
   const said = new Set<'halted' | 'split' | 'nearlyFull'>();
-  /** True once each time that it becomes so. */
+  /** Edge trigger: returns true only when the condition changes from false to true. */
   const isNews = (what: 'halted' | 'split' | 'nearlyFull', isSo: boolean): boolean => {
     const wasSo = said.has(what);
     if (isSo) said.add(what);
@@ -53,7 +55,10 @@ export function createNotices({ logger, clock, diskSpace }: NoticesPorts) {
   return { tick };
 }
 
-/** The disks of too many voters were damaged: nobody can be elected, and nothing is guessed. */
+/**
+ * Logs that too many voters have damaged disks to elect a leader. The cluster halts rather than
+ * guess at its state.
+ */
 function sayHalted(logger: Logger, quarantined: readonly string[], voters: number): void {
   logger.error(
     { event: 'quarantine.halted', quarantined, voters },
@@ -62,7 +67,10 @@ function sayHalted(logger: Logger, quarantined: readonly string[], voters: numbe
   );
 }
 
-/** Who holds what, so that an operator can tell which of them to bring back or to replace. */
+/**
+ * Logs each member's state digest, so that an operator can decide which member to restart or
+ * replace.
+ */
 function saySplit(logger: Logger, { revision, digests }: Split, peers: Peers): void {
   const byName = Object.fromEntries([...digests].map(([id, digest]) => [peers.nameOf(id), digest]));
   logger.error(
@@ -85,16 +93,23 @@ interface Hearing {
   readonly peers: Pick<Peers, 'others' | 'isReachable' | 'nameOf'>;
 }
 
-/** A member that stood still for so long has heard nobody meanwhile, which is not the others' fault. */
+/**
+ * A gap this long between ticks means that this process was paused, so missing peer messages are
+ * not the peers' fault.
+ */
 const STOOD_STILL_MS = 1_000;
 
 /**
- * Says in the log when another member falls silent, because it ended, hangs or is cut off, and when it answers again.
+ * Logs when another member becomes unreachable (it exited, hangs or is partitioned), and when it is
+ * reachable again.
  */
 export class SilenceNotice {
   readonly #logger: Logger;
   readonly #nowMs: () => number;
-  /** Of the others, whether each answered when it was looked at last. Not here: it has never answered. */
+  /**
+   * Whether each peer was reachable at the last check. Peers that have never been reachable have no
+   * entry.
+   */
   readonly #answering = new Map<MemberId, boolean>();
   #lookedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -129,8 +144,8 @@ interface LackPorts extends Pick<NoticesPorts, 'logger' | 'clock'> {
 }
 
 /**
- * Says in the log and in the metrics who lacks which grant: refused for it, or only reported before rules are
- * enforced. What to call for each of them.
+ * Returns a callback that records an access denial in the log and the metrics. This includes
+ * denials that are only reported because rules are not enforced yet.
  */
 export function lackNotice({ logger, metrics, clock }: LackPorts): (lack: Lack) => void {
   const refusals = new RefusalLog();

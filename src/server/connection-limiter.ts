@@ -1,7 +1,8 @@
 /**
- * The connections of clients to this member, through whatever door: how many may be open at once, how many
- * are, and what went over them. A door asks before a connection costs anything. When all places are taken, who has not
- * shown yet that he may do anything here gives way. The places of those who have are shared (`admission/fair-share.ts`).
+ * Limits and counts client connections across all protocols, and tracks their traffic. A protocol
+ * adapter must call `admit` before it spends resources on a connection. At the limit, connections
+ * that are not yet authorized are evicted first. Authorized clients share the slots fairly
+ * (`admission/fair-share.ts`).
  */
 
 import { holderOf, mayHaveMore, SharedCount, Tally } from '../admission/fair-share.js';
@@ -14,11 +15,11 @@ export interface Traffic {
 }
 
 export interface AdmittedConnection {
-  /** The address of its client. */
+  /** The client's IP address. */
   readonly host: string;
-  /** Read from and written to its socket so far. */
+  /** Returns the bytes read from and written to the socket so far. */
   traffic(): Traffic;
-  /** Another one has its place now. */
+  /** Closes the connection because its slot was given to another one. */
   giveWay(): void;
 }
 
@@ -26,18 +27,18 @@ export class Connections {
   readonly limit: number;
   readonly #open = new Set<AdmittedConnection>();
   readonly #strangers = new Strangers<AdmittedConnection>();
-  /** Whose the others are. */
+  /** The quota key of each authorized connection. */
   readonly #holders = new Map<AdmittedConnection, string>();
   readonly #held = new Tally();
-  /** Open on them. */
+  /** Budget for the calls that are open on all client connections. */
   readonly calls = new SharedCount(CALLS_MAX);
-  /** Bytes that their clients have not taken. */
+  /** Budget for the bytes in send buffers that clients have not read yet. */
   readonly unread = new SharedCount(UNREAD_BYTES_MAX);
-  /** Since the start, those refused not counted. */
+  /** Number of connections admitted since startup. */
   opened = 0;
-  /** Those that had to give way, too. */
+  /** Number of connections rejected or evicted since startup. */
   refused = 0;
-  /** Over those that are closed. */
+  /** Total traffic of the connections that have closed. */
   #received = 0;
   #sent = 0;
 
@@ -49,12 +50,15 @@ export class Connections {
     return this.#open.size;
   }
 
-  /** Of them, those whose clients may do something here. */
+  /** Number of open connections whose client is authorized. */
   get known(): number {
     return this.#holders.size;
   }
 
-  /** False, and counted as refused, when there are as many as there may be. */
+  /**
+   * Admits a connection, evicting an unauthorized one if the limit is reached. Returns false, and
+   * counts a rejection, if none can be evicted.
+   */
   admit(connection: AdmittedConnection): boolean {
     if (this.#open.size >= this.limit) {
       this.refused++;
@@ -69,7 +73,10 @@ export class Connections {
     return true;
   }
 
-  /** Its client may do something here, and it gives way to nobody; unless he has too many already: then false. */
+  /**
+   * Marks a connection as authorized, which exempts it from eviction. Returns false if its client
+   * already has more than its fair share.
+   */
   keep(
     connection: AdmittedConnection,
     identities: readonly string[],
@@ -96,7 +103,7 @@ export class Connections {
     this.#sent += sent;
   }
 
-  /** Of all connections since the start. */
+  /** Returns the total traffic of all connections since startup. */
   traffic(): Traffic {
     let received = this.#received;
     let sent = this.#sent;

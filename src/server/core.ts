@@ -1,9 +1,11 @@
 /**
- * One member as a step: inputs (ticks, peer messages, requests, "durable now") go in, effects come out
- * of `settle`. It says when each of its parts works (`joinParts` joins them); it awaits nothing, reads the time
- * through a port, and runs unchanged in the simulator. `member.ts` performs the effects.
+ * The deterministic core of a member. Inputs (ticks, peer messages, client requests, write
+ * completions) go in, and `settle` returns the effects, which `member.ts` performs. The core
+ * schedules its components (wired up by `createComponents`). It never awaits and reads time only
+ * from the injected clock, so it runs unchanged in the simulator.
  *
- * Invariant: applied ≤ min(commit, durable) ≤ last index; an answer leaves only after it was applied.
+ * Invariant: applied ≤ min(commit, durable) ≤ last index, and a write is acknowledged only after it
+ * has been applied.
  */
 
 import { unreachable } from '../lib/assert.js';
@@ -36,11 +38,17 @@ import { Entrance, Forwarding, OriginQueue, type Proposer } from './writes/forwa
 
 export class Core {
   readonly #options: CoreOptions;
-  /** Whoever wants something of one of them asks that one. What comes of it is settled at the end of the turn. */
+  /**
+   * The member's components, which callers use directly. The resulting effects are collected at the
+   * end of the event-loop iteration.
+   */
   readonly parts: Parts;
-  /** When the last turn began. */
+  /** Start time of the latest event-loop iteration. */
   #turnMs = 0;
-  /** `answer` follows, and sees to what the turn brings for clients. */
+  /**
+   * True while effects are being collected. Wake-ups are unnecessary then, because
+   * `respondToClients` follows.
+   */
   #isSettling = false;
   #sessionTickMs: number;
   #statusAtMs = 0;
@@ -129,7 +137,7 @@ export class Core {
     return connection;
   }
 
-  /** Raft's tick; session ticks are counted out of it. */
+  /** Runs one Raft tick, and a session tick when that is due. */
   tick(): void {
     const { raft, leadership, integrity, rounds, forwarding, clients } = this.parts;
     const { memberChanges, memberQuestions, upgrades } = this.parts;
@@ -151,7 +159,8 @@ export class Core {
 
   #sessionTick(nowMs: number): void {
     const { leading, clients } = this.parts;
-    // Before the tick of the leader: its own report is confirmed with the others'.
+    // Report before the leader's tick, so that a leader's own report is confirmed together with the
+    // others.
     this.#tellLeader(nowMs);
     leading.tick();
     clients.pulse.sessionTick(nowMs);
@@ -162,7 +171,7 @@ export class Core {
     this.#tellStatus();
   }
 
-  /** Whom this member heard from. */
+  /** Reports this member's active and disconnected sessions to the leader. */
   #tellLeader(nowMs: number): void {
     const { raft, clients, outgoing } = this.parts;
     const { reports } = clients;
@@ -171,13 +180,16 @@ export class Core {
     for (const report of reports.build(nowMs)) outgoing.send(leader, report);
   }
 
-  /** To all: now and then, and at once when they must know sooner. */
+  /**
+   * Sends this member's status to all peers. Called periodically, and immediately on urgent
+   * changes.
+   */
   #tellStatus(): void {
     const status = this.status();
     for (const id of this.peers.others) this.parts.outgoing.send(id, status);
   }
 
-  /** As the leader of others: puts marks into the log, at which states are compared. */
+  /** On a leader with peers: proposes digest markers, at which the members compare their states. */
   #mark(nowMs: number): void {
     const { raft, peers, marks } = this.parts;
     if (!raft.isReady || peers.others.length === 0) return;
@@ -196,14 +208,16 @@ export class Core {
   }
 
   /**
-   * Members that joined while this one was away are in no configuration here, and one of them may lead or want to
-   * (build rule R13). They are heeded while no leader is followed, and the one that is followed; nobody else is, nor who
-   * was removed.
+   * Handles messages from a member that is not in the local configuration. It may have joined while
+   * this member was down, and may be the leader or a candidate (build rule R13). Its Raft messages
+   * are accepted while there is no known leader, and all its messages if it is the current leader.
+   * Removed members are always ignored.
    */
   #receiveUnknown(from: MemberId, messages: readonly PeerMessage[]): void {
     const { raft } = this.parts;
     if (raft.settledConfiguration.removed?.includes(from)) return;
-    // What a leader says last ends its lead, and comes with its answer to whoever asked for that.
+    // Check once per batch: a leader's last message may end its leadership, and arrives together
+    // with its response to the request that caused this.
     const isFollowed = raft.leader === from;
     if (raft.leader !== undefined && !isFollowed) return;
     for (const message of messages)
@@ -211,8 +225,8 @@ export class Core {
   }
 
   /**
-   * The link to a peer was made: what was under way on the old one may be lost, and its state may have been loaded
-   * just now.
+   * Called when a link to a peer is established. Messages in flight on the old link may be lost,
+   * and the peer may just have loaded its state.
    */
   connected(peer: MemberId): void {
     const { marks, changes, raft } = this.parts;
@@ -220,7 +234,10 @@ export class Core {
     if (peer === raft.leader) changes.rewind();
   }
 
-  /** The state was replaced: watches are shown the new one, and what cannot be answered is `unknown`. */
+  /**
+   * Switches to an installed checkpoint. Watches resync to the new state, and pending writes whose
+   * result is lost fail with outcome `unknown`.
+   */
   installed({ snapshot, time }: CheckpointMeta, tree: Tree): void {
     const { state, clients, applier, integrity, raft } = this.parts;
     state.tree = tree;
@@ -230,7 +247,7 @@ export class Core {
     raft.snapshotInstalled(snapshot);
   }
 
-  /** Stops taking requests and hands leadership on. */
+  /** Stops accepting requests and transfers leadership. */
   leave(): void {
     this.parts.clients.intake.leave();
     this.parts.leadership.handOver();
@@ -238,7 +255,10 @@ export class Core {
 
   // ---- Effects ----
 
-  /** To be called at the end of every turn with inputs. */
+  /**
+   * Processes the inputs and returns the effects. Must be called at the end of every event-loop
+   * iteration that had inputs.
+   */
   settle(): Effects {
     this.#turnMs = this.#nowMs;
     this.#isSettling = true;
@@ -247,20 +267,22 @@ export class Core {
   }
 
   /**
-   * To be called when the messages of `settle` have left, and what is to be written is on its way: others learn that entries are
-   * committed while this member applies them. What comes of it, or undefined when there was nothing to apply.
+   * Applies committed entries and returns the resulting effects, or undefined if there was nothing
+   * to apply. Call it after the messages from `settle` are sent and its writes are started, so that
+   * peers learn of the commit while this member applies it.
    */
   apply(): Effects | undefined {
     const { applier, raft, entrance, leadership } = this.parts;
     if (!applier.hasMore) return undefined;
-    // A long replay is done in slices, so that ticks and heartbeats go on meanwhile.
+    // Apply a long backlog in time slices, so that ticks and heartbeats continue.
     const untilMs = this.#turnMs + SLICE_MS_MAX - 2;
     this.#isSettling = true;
     do applier.step();
     while (applier.hasMore && this.#nowMs < untilMs);
     raft.applied(this.tree.revision);
     if (applier.hasMore || entrance.hasRoom) this.#options.wake();
-    // What may be asked for from now on is left to the next turn, with what comes until then: changes travel together.
+    // Leave newly admissible writes to the next iteration, so that they are batched with those that
+    // arrive until then.
     return this.#settled(leadership.follow());
   }
 
@@ -296,8 +318,8 @@ export class Core {
   }
 
   /**
-   * To be called when the messages of `settle` and `apply` have left: a client that is answered here may read at another
-   * member next, which should know by then what was committed.
+   * Sends responses and events to clients. Call it after the messages from `settle` and `apply` are
+   * sent: a client may next read from another member, which should already know the commit index.
    */
   answer(): void {
     const { clients } = this.parts;
@@ -305,7 +327,10 @@ export class Core {
     if (clients.watches.takePublished()) this.#options.pushed(this.#nowMs - this.#turnMs);
   }
 
-  /** The last turn: nobody is answered any more, nothing is written, and the lead goes to another. */
+  /**
+   * Returns the final effects of a member that fences itself: no more responses or disk writes, and
+   * leadership is transferred.
+   */
   #fence(fence: Oddity): Effects {
     const { leadership, raft, outgoing } = this.parts;
     leadership.handOver();
@@ -360,26 +385,35 @@ export class Core {
   }
 }
 
-/** To be made durable; `sendAfter` leaves when it is, then Raft is told that `token` is. */
+/**
+ * A log write to make durable. Once it is, the `sendAfter` messages are sent and `token` is
+ * reported to Raft as persisted.
+ */
 export interface Persist {
   readonly token: number;
   readonly write: LogWrite;
   readonly sendAfter: readonly RaftMessage[];
 }
 
-/** What a turn of the core asks of the world. Performed by `member.ts`. */
+/** The I/O that one step of the core requires. `member.ts` performs it. */
 export interface Effects {
   readonly persists: readonly Persist[];
   readonly sends: ReadonlyMap<MemberId, readonly PeerMessage[]>;
-  /** Fetch the state at least this new from that member, then call `installed` or `installFailed`. */
+  /**
+   * If set, fetch a checkpoint at least this recent from the given member, then call `installed` or
+   * `installFailed`.
+   */
   readonly install: Ready['install'];
-  /** The record of the quarantine may go: then call `quarantineLifted`. */
+  /** If true, delete the quarantine record and then call `quarantineLifted`. */
   readonly liftQuarantine: boolean;
-  /** This member's state is wrong: it must stop, and begin anew in quarantine. */
+  /** If set, this member's state is corrupt: it must stop and restart in quarantine. */
   readonly fence: Oddity | undefined;
 }
 
-/** What operators are told a member is. Pre-votes are a detail of consensus; a learner stays one. */
+/**
+ * Returns the role that operators see. A pre-candidate is reported as a candidate, and a learner
+ * always as a learner.
+ */
 function shownRole(raft: Raft, self: MemberId): MemberStatus['role'] {
   const { role, configuration } = raft;
   if (configuration.learners.some(({ id }) => id === self)) return 'learner';
@@ -390,35 +424,44 @@ export interface CoreOptions {
   readonly self: MemberId;
   readonly boot: number;
   readonly raft: RaftOptions;
-  /** The state at `raft.initial.appliedIndex`… */
+  /** The state machine at `raft.initial.appliedIndex`. */
   readonly tree: Tree;
-  /** …and the term and configuration there. */
+  /** The term and cluster configuration at the initial applied index. */
   readonly appliedAt: AppliedAt;
-  /** The disk was damaged: why. No votes and no answers until the state is refetched. */
+  /**
+   * The reason for quarantine, if the disk was damaged. The member does not vote or serve clients
+   * until it has refetched the state.
+   */
   readonly quarantine?: string | undefined;
   readonly clock: Clock;
   readonly tuning: Tuning;
   readonly describeSelf: () => MemberDescription;
   readonly sessionEnded: (cause: string) => void;
-  /** Somebody lacks a grant, and was refused for it or not. */
+  /** Called when a client lacks a grant, whether or not the denial is enforced. */
   readonly lacked: (lack: Lack) => void;
-  /** Changes were pushed to subscribers this long after they were committed here. */
+  /** Called after events were pushed to subscribers, with the latency since their local commit. */
   readonly pushed: (ms: number) => void;
-  /** There are inputs: `settle` is due at the end of this turn. */
+  /**
+   * Signals that there are inputs, so that `settle` is called at the end of this event-loop
+   * iteration.
+   */
   readonly wake: () => void;
 }
 
-/** What parts ask of the core itself. */
+/** Callbacks from the components into the core. */
 interface Whole {
   status(): MemberStatus;
   members(): readonly MemberView[];
-  /** A message of this member to itself. */
+  /** Delivers a message that this member sends to itself. */
   receiveOwn(message: PeerMessage): void;
 }
 
 export type Parts = ReturnType<typeof joinParts>;
 
-/** What it says of itself is complete once its ports are open. */
+/**
+ * Returns this member's identity for proposals. The name is read lazily, because the
+ * self-description is complete only once the listeners are open.
+ */
 function proposerOf({ self, boot, describeSelf }: CoreOptions): Proposer {
   return {
     self,
@@ -430,8 +473,8 @@ function proposerOf({ self, boot, describeSelf }: CoreOptions): Proposer {
 }
 
 /**
- * The parts of a member, and what each is given of the others: the one place that joins consensus, the state, the
- * leader's work and the clients' side. It decides nothing.
+ * Composition root of a member: creates its components (consensus, state machine, leader duties,
+ * client handling) and injects their dependencies. It contains no logic of its own.
  */
 function joinParts(options: CoreOptions, whole: Whole) {
   const { self, boot, tuning, clock, wake, sessionEnded, lacked } = options;

@@ -1,6 +1,6 @@
 /**
- * What a data directory knows of its member, held against a configuration: whose it is, and who the members are.
- * The cluster goes by what it agreed on; a list of initial members that was changed later changes nothing.
+ * Checks the identity stored in a data directory against the member's configuration. The cluster's
+ * agreed membership takes precedence, so changing the list of initial members later has no effect.
  */
 
 import { createHash, randomBytes } from 'node:crypto';
@@ -20,16 +20,19 @@ export type { InitialMember } from '../transport/bootstrap.js';
 
 export interface Configured {
   readonly initialMembers: readonly InitialMember[];
-  /** Addresses of members, through which newcomers join. */
+  /** Peer addresses of existing members through which a new member joins. */
   readonly joinVia?: readonly string[] | undefined;
 }
 
-/** Undefined when nobody has started there. Rejects with CORRUPT when that cannot be told. */
+/**
+ * Reads the member identity of a data directory. Returns undefined if no member has used it.
+ * Rejects with CORRUPT if the identity is unreadable.
+ */
 export async function readFolder(dataDir: string): Promise<Identity | undefined> {
   return existsSync(dataDir) ? readIdentity(createFileDisk(dataDir)) : undefined;
 }
 
-/** WRONG_MEMBER, when the directory is another member's. */
+/** Returns a WRONG_MEMBER error if the data directory belongs to a member with another name. */
 export function ownerProblem({ name: owner }: Identity, name: string): RollcallError | undefined {
   if (owner === undefined || owner === name) return undefined;
   return new RollcallError(
@@ -38,12 +41,16 @@ export function ownerProblem({ name: owner }: Identity, name: string): RollcallE
   );
 }
 
-/** Why the initial members are not the ones that count; undefined when they are. */
+/**
+ * Returns a warning if the configured initial members differ from those that the cluster was
+ * bootstrapped with, otherwise undefined.
+ */
 export function ignoredMembers(
   { founders, history }: Identity,
   { initialMembers: listed, joinVia = [] }: Configured,
 ): string | undefined {
-  // Who is new and joins is no founder, and is there all the same.
+  // Ignore listed members that are also join addresses: they joined later and are expected to be
+  // missing from the original list.
   const hasFounded = (member: InitialMember) =>
     founders.voters.some((one) => one.name === member.name);
   const initialMembers = listed.filter(
@@ -51,7 +58,8 @@ export function ignoredMembers(
   );
   const isStated = initialMembers.length > 0 && founders.voters.length > 0;
   if (history === undefined || !isStated) return undefined;
-  // Addresses are not ignored: the others are told its own, and who is missing is looked for at theirs.
+  // Compare only names. Changed addresses do take effect: a member announces its own, and searches
+  // for missing peers at theirs.
   const founded = founders.voters.map(
     (one) => initialMembers.find((member) => member.name === one.name) ?? one,
   );
@@ -64,11 +72,12 @@ const FILE = 'owner.token';
 const SECRET_BYTES = 32;
 
 /**
- * A token that lets whoever may read the data directory do everything: the way back in when nobody else can. It is
- * made anew at each start, and good at this member alone, from its own machine.
+ * Writes the owner token, which grants full access to any user who can read the data directory. It
+ * is the emergency access for locked-out operators. It is regenerated on every start, and is valid
+ * only on this member and from its own machine.
  *
- * Answers the hash of its secret, 64 hex digits. Undefined where there is no room for it: a member serves without
- * one.
+ * Returns the hash of its secret as 64 hex digits, or undefined if it cannot be written, in which
+ * case the member runs without one.
  */
 export async function writeOwnerToken(
   dataDir: string,
@@ -76,7 +85,7 @@ export async function writeOwnerToken(
 ): Promise<string | undefined> {
   const secret = randomBytes(SECRET_BYTES).toString('base64url');
   const path = join(dataDir, FILE);
-  // A file that stands there may be open to others.
+  // Write a new file and rename it, because an existing file may be readable by other users.
   const fresh = `${path}.new`;
   try {
     await writeFile(fresh, `${tokenText(OWNER_TOKEN, secret)}\n`, { mode: PRIVATE_FILE });
@@ -93,8 +102,9 @@ export async function writeOwnerToken(
 }
 
 /**
- * Values, and hashes of passwords, stand in a data directory in clear: a member keeps other users of its machine out
- * of it. What an earlier build, a restored copy or another umask left open is closed, and said once. Never rejects.
+ * Removes other users' access to the data directory, because it stores values and password hashes
+ * unencrypted. Permissions left open by an earlier build, a restored copy or another umask are
+ * fixed and logged once. Never rejects.
  */
 export async function keepPrivate(
   dataDir: string,

@@ -1,7 +1,7 @@
 /**
- * One member for as long as its process wants it. A member whose state contradicts the majority has fenced
- * itself: it is started again in place, at the same addresses, and refetches what it holds. One that has to
- * do so again and again is given up, as is one that fails for any other reason.
+ * Starts and supervises a member. A member that fences itself because its state differs from the
+ * majority's is restarted in the same process, at the same addresses, and refetches its state. It
+ * is not restarted after repeated fencing or any other failure.
  */
 import { VERSION } from '../gen/version.js';
 import type { Logger, Time } from '../lib/environment.js';
@@ -46,18 +46,26 @@ import { type DoorPlan, type Examining, inNamespace, type OpenDoor } from './pro
 import type { Service } from './service.js';
 import { DEFAULT_TUNING, type Tuning } from './tuning.js';
 
-/** `service` and `doors` are those of the present life. */
+/**
+ * Handle of a running member. `service` and `protocolServers` belong to the current boot and change
+ * after an in-process restart.
+ */
 export interface RunningMember {
   readonly service: Service;
   readonly doors: readonly OpenDoor[];
   readonly metrics: Metrics;
-  /** Leaves cleanly: hands leadership on, closes the doors, writes what is under way. */
+  /**
+   * Shuts down gracefully: transfers leadership, closes the listeners and flushes pending writes.
+   */
   close(): Promise<void>;
-  /** Resolves with the reason when the member had to stop by itself. */
+  /** Resolves with the error if the member stops on its own. */
   readonly failed: Promise<Error>;
 }
 
-/** Resolves when it serves; until the founders have met, it waits. */
+/**
+ * Starts a member and resolves once it is serving. On first start, this waits for cluster
+ * bootstrap.
+ */
 export async function startMember(config: MemberConfig): Promise<RunningMember> {
   const closing = new AbortController();
   const { signal } = closing;
@@ -74,7 +82,7 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
   const limit = new FencingLimit();
   let life = await startLife(config, kept);
   let isBetweenLives = false;
-  /** Resolves when the life that is beginning has begun, or when it cannot. */
+  /** Resolves when the restart in progress has completed or failed. */
   let restarting: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
   let fail!: (error: Error) => void;
@@ -124,46 +132,56 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
 }
 
 /**
- * One life of a member, from its configuration to serving: storage, the founding meeting, consensus,
- * doors, and the way out in the opposite order. It builds the object graph and holds no policy.
+ * Configuration of a member. `bootMember` uses it to start storage, cluster bootstrap, consensus
+ * and the protocol servers in that order; shutdown runs in reverse. The startup code only builds
+ * the object graph and contains no policy.
  */
 export interface MemberConfig {
   readonly name: string;
-  /** What its operator calls the cluster; DEFAULT_CLUSTER when left out. */
+  /** The cluster name that the operator configured. Defaults to DEFAULT_CLUSTER. */
   readonly cluster?: string;
-  /** Who does not prove it is kept out of the peer port, once it is required. */
+  /** Shared secret for peer authentication. In `require` mode, peers without it are rejected. */
   readonly joinSecret?: JoinSecret | undefined;
-  /** Members prove themselves by certificates, and what passes between them cannot be read. */
+  /** TLS settings. If set, members authenticate with certificates and peer traffic is encrypted. */
   readonly tls?: MemberTls | undefined;
   readonly dataDir: string;
   readonly initialMembers: readonly InitialMember[];
   /**
-   * Peer addresses of members of a running cluster, which this one joins when its directory is empty, or when it has
-   * not become settled there yet. Where there is no cluster, the initial members found it.
+   * Peer addresses of a running cluster to join if the data directory is empty or an earlier join
+   * did not finish. If no cluster exists there, the initial members bootstrap one.
    */
   readonly joinVia?: readonly string[] | undefined;
-  /** HOST:PORT where it listens for peers. */
+  /** Listen address of the peer port, as HOST:PORT. */
   readonly peerListen: string;
-  /** HOST:PORT that peers are told, unless it is among the initial members; `peerListen` when left out. */
+  /**
+   * HOST:PORT advertised to peers, unless `initialMembers` has an address for this member. Defaults
+   * to `peerListen`.
+   */
   readonly peerAddress?: string;
-  /** Told to clients and operators; HOST:PORT. */
+  /** HOST:PORT advertised to clients and operators. */
   readonly clientAddress: string;
   readonly httpAddress: string;
   readonly logger: Logger;
-  /** What it has warned of, for operators who ask the member. Left out: they are told nothing of it. */
+  /**
+   * Buffer of recent log warnings, returned to operators in diagnostics. If omitted, none are
+   * returned.
+   */
   readonly recentLog?: Pick<RecentLog, 'since'>;
-  /** Everybody may read them, whatever the rules of access say. */
+  /** If true, any client may read the metrics, regardless of the access rules. */
   readonly isMetricsOpen?: boolean | undefined;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts?: readonly string[] | undefined;
-  /** Of clients, at once; CONNECTIONS_MAX when left out. */
+  /** Maximum number of concurrent client connections. Defaults to CONNECTIONS_MAX. */
   readonly maxConnections?: number;
   readonly tuning?: Partial<Tuning>;
   /** The clock of the member and its protocol adapters. Defaults to the system clock. */
   readonly time?: Time | undefined;
-  /** In the order in which they open. `listen`: HOST:PORT; in its next lives the member listens where it did. */
+  /**
+   * The protocol servers to start, in order. `listen` is HOST:PORT; after an in-process restart,
+   * the same addresses are reused.
+   */
   readonly doors: readonly DoorPlan[];
-  /** Ends the wait for the other founders. */
+  /** Aborts the wait for cluster bootstrap. */
   readonly signal?: AbortSignal;
 }
 
@@ -172,16 +190,20 @@ interface MemberTls {
   readonly mode: TlsMode;
 }
 
-/** What outlives a life. */
+/** Resources that survive an in-process restart of the member. */
 interface Kept {
   readonly time: Time;
   readonly metrics: Metrics;
   readonly connections: Connections;
-  /** HOST:PORT for peers; where they reached an earlier life. */
+  /**
+   * Listen address of the peer port. After a restart, this is the address that was bound before.
+   */
   readonly peerListen: string;
-  /** Where the doors of an earlier life listened; empty at first. */
+  /**
+   * The addresses that the protocol servers were bound to before a restart. Empty on first start.
+   */
   readonly doorAddresses: readonly string[];
-  /** Ends the wait for others at the start. */
+  /** Aborts the wait for other members during startup. */
   readonly signal: AbortSignal;
 }
 
@@ -196,7 +218,10 @@ interface Life {
 const LEAVE_MS = 1_000;
 const DOORS_CLOSE_MS = 2_000;
 
-/** Resolves when it serves; until the founders have met, it waits. */
+/**
+ * Boots the member once and resolves when it is serving. On first start, this waits for cluster
+ * bootstrap.
+ */
 async function startLife(config: MemberConfig, kept: Kept): Promise<Life> {
   const storage = await openStorage(config.dataDir, {
     clock: kept.time,
@@ -217,14 +242,14 @@ async function startLife(config: MemberConfig, kept: Kept): Promise<Life> {
   return startLife(config, kept);
 }
 
-/** A newcomer waited to join a history that has ended, or a cluster that is gone. */
+/** Thrown when the cluster, or cluster epoch, that a new member was joining no longer exists. */
 class LeftBehind extends Error {}
 
 interface Starting {
   readonly config: MemberConfig;
   readonly kept: Kept;
   readonly storage: MemberStorage;
-  /** What to close when the start fails, in the order of opening. */
+  /** Cleanup functions for a failed startup, in the order in which the resources were opened. */
   readonly opened: (() => Promise<void>)[];
 }
 
@@ -262,7 +287,10 @@ async function start(starting: Starting): Promise<Life> {
   return { assembled, doors, transport, storage, diskSpace };
 }
 
-/** An empty directory becomes a member: its id is durable before anyone hears of it. */
+/**
+ * Validates the data directory's identity, or creates one if it is empty. A new member ID is made
+ * durable before any peer learns it.
+ */
 async function takeIdentity({ config, storage }: Starting): Promise<MemberId> {
   const { identity } = storage;
   const { name, logger } = config;
@@ -281,7 +309,10 @@ async function takeIdentity({ config, storage }: Starting): Promise<MemberId> {
   return identity.memberId;
 }
 
-/** A copied folder, started beside the one that it was copied from: before anybody hears of it. */
+/**
+ * Throws if this member is already running at its previous address, as when a copied data directory
+ * is started next to the original. Runs before any peer is contacted.
+ */
 async function refuseTwin({ storage, config }: Starting, prover: Prover): Promise<void> {
   const { name } = config;
   const identity = storage.identity!;
@@ -297,7 +328,10 @@ async function refuseTwin({ storage, config }: Starting, prover: Prover): Promis
   if (peerAddress !== former) await storage.writeIdentity({ ...identity, peerAddress });
 }
 
-/** Meets the other founders, or the cluster to join; its id is durable before the first election. */
+/**
+ * Runs cluster bootstrap, or discovers the cluster to join. The cluster ID is made durable before
+ * the first election.
+ */
 async function findCluster(
   { config, kept, storage }: Starting,
   transport: SocketTransport,
@@ -320,7 +354,10 @@ async function findCluster(
   });
 }
 
-/** Who does not vote yet asks until it does, or until there is room for no more voters. */
+/**
+ * If this member is not a voter yet, sends join requests until it becomes one or remains a learner
+ * because the cluster has enough voters.
+ */
 async function settleIn(
   { config, kept, storage }: Starting,
   { member, installer }: AssembledMember,
@@ -352,7 +389,8 @@ async function settleIn(
   const { endedBy, ...identity } = storage.identity!;
   const isOver = endedBy !== undefined || isRollcallError(failure, 'WRONG_CLUSTER');
   if (!isOver || !member.holdsNothing()) throw failure;
-  // Members of an ended history keep what they hold. This one holds nothing.
+  // Reset the identity so that the member can join the successor cluster. This is safe only because
+  // it has no data.
   await storage.writeIdentity({ ...identity, history: undefined, founders: NO_MEMBERS });
   throw new LeftBehind();
 }
@@ -437,7 +475,9 @@ async function openDoors(
   return doors;
 }
 
-/** Closes cleanly: hands leadership on, closes the doors, ends the writes under way. */
+/**
+ * Shuts down gracefully: transfers leadership, closes the listeners and finishes pending writes.
+ */
 async function leave(life: Life): Promise<void> {
   const { assembled, doors } = life;
   await assembled.member.leave(LEAVE_MS);
@@ -446,7 +486,9 @@ async function leave(life: Life): Promise<void> {
   await closeBelow(life);
 }
 
-/** At once, when the member has stopped by itself: nobody is waited for. */
+/**
+ * Shuts down without waiting for clients or peers. Used after the member has stopped on its own.
+ */
 async function end(life: Life): Promise<void> {
   const { assembled, doors } = life;
   assembled.member.stop();
@@ -462,7 +504,9 @@ async function closeBelow({ assembled, transport, storage, diskSpace }: Life): P
   await storage.close();
 }
 
-/** By what a member proves itself to the others, and what it wants of them. */
+/**
+ * Creates the authenticator that presents this member's credentials to peers and verifies theirs.
+ */
 function createProver(config: MemberConfig, id: MemberId): Prover {
   const { name, cluster = DEFAULT_CLUSTER, joinSecret: secret, tls, logger } = config;
   const told = new RefusalLog();
@@ -481,19 +525,22 @@ function createProver(config: MemberConfig, id: MemberId): Prover {
   });
 }
 
-/** What others are told of its port. */
+/** Returns the peer authentication mode that this member reports in its status. */
 function peerProofOf({ joinSecret, tls }: MemberConfig): PeerProof {
   if (joinSecret?.mode === 'require' || tls?.mode === 'require') return 'required';
   return joinSecret === undefined && tls === undefined ? 'none' : 'accepted';
 }
 
-/** Long enough for a dial and an answer; a supervisor is waiting. */
+/**
+ * Time allowed for announcing an outdated build. It covers one dial and response, and is short
+ * because a supervisor is waiting.
+ */
 const HEARD_WITHIN_MS = 1_000;
 
 /**
- * What a member that cannot go on tells the others before its process ends: the cluster version that its build
- * knows, so that `rollcall status` can say from any of them why it is missing. Resolves when each of them was told, or when
- * that takes too long.
+ * Before an outdated member exits, sends its peers the newest cluster version that its build
+ * supports, so that `rollcall status` on any of them can explain its absence. Resolves when all
+ * peers are notified, or on timeout.
  */
 async function sayTooOld(
   { config, kept, storage }: Starting,

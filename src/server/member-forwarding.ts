@@ -1,6 +1,6 @@
 /**
- * Clients' questions about single members, on their way from the member that a client reaches to the one that knows. What
- * they ask, and whether their client may, is the business of the door at the other end.
+ * Forwards client requests about a specific member from the member that received them to that
+ * member. The protocol adapter on the target interprets and authorizes them.
  */
 
 import { holderOf, mayHaveMore, SharedCount } from '../admission/fair-share.js';
@@ -21,7 +21,10 @@ interface Ways {
 export class PassedQuestions implements Questions {
   readonly #ways: Ways;
   #respond: Respond | undefined;
-  /** Anybody with a role may ask. */
+  /**
+   * Forwarded requests in flight, limited per quota key because any client with a role may send
+   * them.
+   */
   readonly #underWay = new SharedCount(PASSED_QUESTIONS_MAX);
 
   constructor(ways: Ways) {
@@ -32,14 +35,14 @@ export class PassedQuestions implements Questions {
     this.#respond = respond;
   }
 
-  /** Whoever asks. */
+  /** Serves a request on this member, whether it comes from a local client or was forwarded. */
   async answer(question: PassedQuestion): Promise<Uint8Array> {
     if (this.#respond === undefined)
       throw new RollcallError('UNAVAILABLE', 'it has only just started');
     return this.#respond(question);
   }
 
-  /** One that was not heard of lately is not waited for. */
+  /** Forwards a request to the named member. Fails immediately if that member is unreachable. */
   async ask(
     name: string,
     question: PassedQuestion,

@@ -1,8 +1,8 @@
 /**
- * Drives one core: performs its effects on the log, the links and the clients' sinks, and feeds what
- * comes back into it. Inputs of one turn of the event loop are settled together, so that everything
- * that arrived while the last write was being made durable shares the next (group commit). All doors
- * to the outside are ports; the simulator drives this very class.
+ * Runs a `Core`: performs its effects on the log, the transport and the client sinks, and feeds the
+ * results back as inputs. All inputs of one event-loop iteration are processed together, so
+ * everything that arrives during one disk write shares the next (group commit). All I/O is
+ * injected, so the simulator runs this same class.
  */
 
 import type { Logger, Random, Time } from '../lib/environment.js';
@@ -47,17 +47,23 @@ interface MemberPorts {
   readonly checkpointer: Checkpointer;
   readonly installer: Installer;
   readonly history: History;
-  /** What its operator calls the cluster; DEFAULT_CLUSTER when left out. */
+  /** The cluster name that the operator configured. Defaults to DEFAULT_CLUSTER. */
   readonly cluster?: string | undefined;
   readonly connections: Connections;
-  /** Absent where there is no disk. */
+  /** Free space monitor. Omitted if the member has no disk. */
   readonly diskSpace?: Pick<DiskSpace, 'room'>;
-  /** No later life is to serve the present history: durable when it resolves. Absent where there is no later life. */
+  /**
+   * Durably records that the current cluster epoch was superseded, so that no later boot serves it.
+   * Omitted if the member cannot restart.
+   */
   readonly historyEnded?: (by: History) => Promise<unknown>;
 }
 
 const LAST_WORDS_MS = 300;
-/** In shortest election timeouts: a write of the log that takes longer costs the lead. */
+/**
+ * A log write that takes longer than this many minimum election timeouts makes the member give up
+ * leadership.
+ */
 const DISK_STALL_TIMEOUTS = 2;
 
 export class Member implements Service, TransportHandler {
@@ -72,12 +78,15 @@ export class Member implements Service, TransportHandler {
   #isLeaving = false;
   #isDue = false;
   #persisting = 0;
-  /** A state that takes over once nothing of the old log is under way. */
+  /**
+   * A fetched checkpoint that replaces the state once all pending writes to the old log have
+   * completed.
+   */
   #arrived: Installed | undefined;
   #isStopped = false;
   #stopTicking: () => void;
   #fail!: (error: Error) => void;
-  /** Rejections of the disk and broken invariants end the member: this resolves with the reason. */
+  /** Resolves with the error when a disk failure or a violated invariant stops the member. */
   readonly failed = new Promise<Error>((resolve) => {
     this.#fail = resolve;
   });
@@ -225,7 +234,10 @@ export class Member implements Service, TransportHandler {
     this.#guard(() => this.core.raft.peerDown(peer));
   }
 
-  /** For good, and with its data as they are: they may hold what the cluster lost. */
+  /**
+   * Stops the member permanently because its cluster epoch was superseded. Its data is left
+   * untouched, because it may contain writes that the cluster lost.
+   */
   superseded(by: History): void {
     if (this.#isStopped) return;
     const { history, historyEnded, logger } = this.#ports;
@@ -239,7 +251,10 @@ export class Member implements Service, TransportHandler {
   holdsNothing = (): boolean => this.core.raft.lastIndex === 0;
   recall = (peer: MemberId) => this.core.peers.recall(peer);
 
-  /** In quarantine entries are missing by nature; a vote that the disk has lost counts all the same. */
+  /**
+   * Checks what a peer recorded about this member, and fences it if its disk lost data. Missing
+   * entries are expected in quarantine, but a lost vote is restored in any case.
+   */
   reminded(of: Remembered): void {
     if (of.isRemoved) return this.#leaveForGood();
     const loss = this.core.parts.quarantine.isOn ? undefined : lossOf(of, this.core.raft);
@@ -261,9 +276,11 @@ export class Member implements Service, TransportHandler {
     return this.#ports.checkpointer.serve(request, (reason) => this.#beginAnew(reason), bytesMax);
   };
 
-  // ---- Life ----
+  // ---- Lifecycle ----
 
-  /** Hands leadership on; resolves when another leads or `withinMs` have passed. */
+  /**
+   * Transfers leadership. Resolves when this member is no longer the leader, or after `timeoutMs`.
+   */
   async leave(withinMs: number): Promise<void> {
     this.#guard(() => this.core.leave());
     const deadlineMs = this.#ports.clock.nowMs() + withinMs;
@@ -271,13 +288,13 @@ export class Member implements Service, TransportHandler {
       await pause(this.#ports.clock, 10);
   }
 
-  /** No input is taken after this; the log and the transport are closed by whoever opened them. */
+  /** Stops processing inputs. The code that opened the log and the transport must close them. */
   stop(): void {
     this.#isStopped = true;
     this.#stopTicking();
   }
 
-  // ---- Turns ----
+  // ---- Event loop steps ----
 
   #wake(): void {
     if (this.#isDue || this.#isStopped) return;
@@ -296,7 +313,7 @@ export class Member implements Service, TransportHandler {
     });
   }
 
-  /** An input; what it leads to is settled at the end of the turn. */
+  /** Feeds an input to the core, and schedules a step at the end of this event-loop iteration. */
   #guard(input: () => void): void {
     this.#attempt(() => {
       input();
@@ -323,7 +340,8 @@ export class Member implements Service, TransportHandler {
     for (const persist of effects.persists) this.#persist(persist);
     if (effects.install !== undefined) this.#install(effects.install);
     if (effects.liftQuarantine) this.#liftQuarantine();
-    // During a split the log is kept whole: a voter that comes back must replay it, not be given a state that may be wrong.
+    // While states have diverged, do not compact the log: a returning voter must replay it instead
+    // of receiving a possibly wrong checkpoint.
     if (this.core.parts.integrity.split === undefined)
       this.#ports.checkpointer.consider(this.core.parts, this.#stopWith);
   }
@@ -340,13 +358,14 @@ export class Member implements Service, TransportHandler {
     this.#disk.health.ended();
     const { term } = this.core.raft;
     for (const message of persist.sendAfter) {
-      // A promise of an earlier term is void: its entries may have been replaced by the same write.
+      // Drop acknowledgments from an earlier term, because the same write may have replaced their
+      // entries.
       if (message.term === term)
         this.#ports.transport.send(message.to, [{ type: 'raft', message }]);
     }
     this.#attempt(() => this.core.raft.persisted(persist.token));
     this.#takeOver();
-    // At once: whatever else has arrived is settled with it.
+    // Run the step immediately; it also processes any other inputs that have arrived.
     this.#isDue = true;
     this.#turn();
   }
@@ -391,7 +410,10 @@ export class Member implements Service, TransportHandler {
     recordFencing(this.#ports.log, reason).then(this.#fail, this.#fail);
   }
 
-  /** After all that was to be said: one of them may have asked for its removal, and waits for the answer. */
+  /**
+   * Disconnects removed members. Runs after messages are sent, because a member that requested its
+   * own removal is waiting for the response.
+   */
   #dismissRemoved(): void {
     const { settledConfiguration: settled } = this.core.raft;
     if (settled === this.#settled) return;
@@ -400,7 +422,10 @@ export class Member implements Service, TransportHandler {
     if (settled.removed?.includes(this.#self)) this.#leaveForGood();
   }
 
-  /** A moment later: who waits for an answer, or for the lead, is still to hear of it. */
+  /**
+   * Stops this removed member after a short delay, so that pending responses and the leadership
+   * transfer can still be sent.
+   */
   #leaveForGood(): void {
     if (this.#isLeaving) return;
     this.#isLeaving = true;
@@ -423,11 +448,11 @@ export class Member implements Service, TransportHandler {
 interface MemberParts
   extends Omit<CoreOptions, 'raft' | 'tree' | 'appliedAt' | 'quarantine' | 'clock' | 'wake'>,
     Omit<MemberPorts, 'log' | 'checkpointer' | 'installer' | 'connections'> {
-  /** Its log is not opened yet. */
+  /** The member's storage, with the log not opened yet. */
   readonly storage: Pick<MemberStorage, 'openLog' | 'startOver'>;
   readonly random: Random;
   readonly raftLimits?: RaftLimits;
-  /** Left out where no door listens. */
+  /** The client connection limiter. May be omitted if no protocol server runs. */
   readonly connections?: Connections;
 }
 
@@ -438,8 +463,8 @@ export interface AssembledMember {
 }
 
 /**
- * Puts one member together from what its disk holds: the state from the checkpoint, the log behind it, and consensus
- * on top. Rejects with CORRUPT when what is there cannot be started with.
+ * Builds a member from its disk: loads the state from the checkpoint, opens the log that follows
+ * it, and starts Raft. Rejects with CORRUPT if the stored data is unusable.
  */
 export async function assembleMember(parts: MemberParts): Promise<AssembledMember> {
   const { log, recovered, checkpoints: store, state, quarantine } = await recoverMember(parts);

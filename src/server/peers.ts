@@ -1,6 +1,6 @@
 /**
- * Who the other members are, and what is known of them without asking: what each said of itself last, and when
- * anything was heard of it. Tells who could take over the lead.
+ * Tracks the other members: each one's last reported status and the time of its last message. Also
+ * ranks them as candidates for a leadership transfer.
  */
 
 import type { Clock } from '../lib/environment.js';
@@ -28,7 +28,7 @@ type Known = Pick<
   'configuration' | 'settledConfiguration' | 'leader' | 'term' | 'followers' | 'commitIndex'
 >;
 
-/** A message that is sent only when the sender's disk holds its term. */
+/** Returns whether a message is sent only after the sender has persisted its term. */
 function isPromise(message: RaftMessage): boolean {
   switch (message.type) {
     case 'append':
@@ -45,7 +45,7 @@ function isPromise(message: RaftMessage): boolean {
   }
 }
 
-/** Not heard of for this long: shown as unreachable. */
+/** A member that has sent no status for this long is reported as unreachable. */
 const UNREACHABLE_MS = 2_000;
 
 const HOST_PORT = /^\S+:\d+$/;
@@ -57,21 +57,29 @@ export class Peers {
   readonly #statuses = new Map<MemberId, HeardStatus>();
   readonly #heardAtMs = new Map<MemberId, number>();
   readonly #terms = new Map<MemberId, Term>();
-  /** The last entry that each said to have applied: it was on its disk by then. */
+  /**
+   * The highest index that each member reported as applied, which implies that it was on its disk.
+   */
   readonly #applied = new Map<MemberId, Index>();
-  /** Who answered where another member was looked for, and has not said since where it is. */
+  /**
+   * Addresses at which members responded unexpectedly. Each is kept until that member reports its
+   * address itself.
+   */
   readonly #found = new Map<MemberId, string>();
-  /** `takeLinked` gave its members, and none has said another address since. */
+  /**
+   * The configuration for which `takeLinkTargets` last returned the members. Reset when a member's
+   * address changes.
+   */
   #toldOf: Configuration | undefined;
 
-  /** `ownAddress`: where this member says that it is. */
+  /** `ownAddress` returns the peer address that this member advertises. */
   constructor(self: MemberId, raft: Known, ownAddress: () => string) {
     this.#self = self;
     this.#ownAddress = ownAddress;
     this.#raft = raft;
   }
 
-  /** All that are configured, this member excluded. */
+  /** The IDs of all configured members except this one. */
   get others(): readonly MemberId[] {
     return this.#members.map(({ id }) => id).filter((id) => id !== this.#self);
   }
@@ -81,15 +89,15 @@ export class Peers {
     return [...voters, ...learners];
   }
 
-  /** This member included, when it is one. */
+  /** The IDs of all voters, including this member if it is one. */
   get voters(): readonly MemberId[] {
     return this.#raft.configuration.voters.map(({ id }) => id);
   }
 
   /**
-   * Whom to link to, and where: the configured, each where it said last that it is, and the leader that this member
-   * follows before it is configured here. Where a newcomer stands in the place of the member that it replaces, nobody
-   * else answers: that one is not looked for there, and dials if it comes back.
+   * The members to connect to: all configured peers at their last reported address, plus the
+   * current leader if it is not configured here yet. A voter whose address a replacing learner now
+   * uses is omitted; if it returns, it dials in.
    */
   get #linked(): readonly ConfiguredMember[] {
     const { configuration, leader } = this.#raft;
@@ -110,14 +118,20 @@ export class Peers {
     return [...others, { id, name, peerAddress }];
   }
 
-  /** Whose address this member has taken may have taken its own: it is looked for there. */
+  /**
+   * Returns a peer's best known address. If that is now this member's address, the two may have
+   * swapped, so this member's old address is tried.
+   */
   #placeOf({ id, peerAddress: configured }: ConfiguredMember): string {
     const place = this.#found.get(id) ?? this.#saidAddress(id) ?? configured;
     if (place !== this.#ownAddress()) return place;
     return this.#members.find((one) => one.id === this.#self)?.peerAddress ?? place;
   }
 
-  /** That member answered where another one was looked for: it has moved. */
+  /**
+   * Records that an unreachable member responded at an unexpected address, which means that it has
+   * moved.
+   */
   noteFound(id: MemberId, address: string, nowMs: number): void {
     if (id === this.#self || !this.isConfigured(id) || this.isReachable(id, nowMs)) return;
     if (this.#found.get(id) === address) return;
@@ -125,7 +139,10 @@ export class Peers {
     this.#toldOf = undefined;
   }
 
-  /** Whom to link to, when that may have changed since it was asked. */
+  /**
+   * Returns the members to connect to if they may have changed since the last call, otherwise
+   * undefined.
+   */
   takeLinked(): readonly ConfiguredMember[] | undefined {
     const { configuration, leader } = this.#raft;
     const isLeaderUnknown = leader !== undefined && !this.isConfigured(leader);
@@ -134,7 +151,7 @@ export class Peers {
     return this.#linked;
   }
 
-  /** Its id when it is no member, or none that is known here. */
+  /** Returns a member's name, or its ID if it is not in the local configuration. */
   nameOf(id: MemberId): string {
     return this.#members.find((one) => one.id === id)?.name ?? id;
   }
@@ -167,7 +184,10 @@ export class Peers {
     }
   }
 
-  /** Call it after Raft took the message: a term beyond Raft's own was refused, and is not noted. */
+  /**
+   * Records the term that a peer has persisted. Call after Raft has processed the message: a term
+   * above Raft's own was rejected and is ignored.
+   */
   noteRaft(from: MemberId, message: RaftMessage): void {
     const { term } = message;
     if (term <= (this.#terms.get(from) ?? NO_TERM) || term > this.#raft.term) return;
@@ -175,8 +195,8 @@ export class Peers {
   }
 
   /**
-   * What its disk must hold when that member comes back, of what is committed here. In memory alone: a restart of
-   * this member forgets it.
+   * Returns the term and committed index that a peer's disk must contain when it reconnects. This
+   * is kept only in memory and is lost when this member restarts.
    */
   recall(id: MemberId): Remembered {
     const { followers, commitIndex } = this.#raft;
@@ -191,7 +211,7 @@ export class Peers {
     return this.#heardAtMs.get(id);
   }
 
-  /** Where it says that others find it, while it is heard. */
+  /** Returns the peer address that a member advertises, or undefined if it is unreachable. */
   addressOf(id: MemberId, nowMs: number): string | undefined {
     return this.isReachable(id, nowMs) ? this.#saidAddress(id) : undefined;
   }
@@ -213,12 +233,15 @@ export class Peers {
     return this.#statuses.get(id)?.status.role === 'quarantined';
   }
 
-  /** The newest cluster version that it said to know. */
+  /** Returns the newest cluster version that the member reported it supports. */
   maxSupportedVersion(id: MemberId): number {
     return this.#statuses.get(id)?.status.maxSupportedVersion ?? FIRST_VERSION;
   }
 
-  /** Best first: who was heard after `sinceMs` rather than who may hang, then who has most of the log. */
+  /**
+   * Returns the candidates for a leadership transfer, best first: members in contact since
+   * `sinceMs`, then those with the most complete log.
+   */
   heirs(sinceMs: number): readonly MemberId[] {
     const isAwake = (id: MemberId) => Number((this.#heardAtMs.get(id) ?? 0) >= sinceMs);
     return this.#raft.followers
@@ -233,7 +256,10 @@ export class Peers {
   }
 }
 
-/** Configured, and silent since this member started. */
+/**
+ * Returns a placeholder status for a configured member that has sent none since this member
+ * started.
+ */
 export function unheard({ id, name, peerAddress }: ConfiguredMember): MemberStatus {
   return {
     type: 'status',
@@ -257,7 +283,10 @@ export function unheard({ id, name, peerAddress }: ConfiguredMember): MemberStat
   };
 }
 
-/** What a turn has to say to other members, by receiver and in order. What is for this member does not travel. */
+/**
+ * Collects the peer messages of one event-loop iteration, in order per recipient. Messages to this
+ * member itself are delivered directly.
+ */
 export class Outgoing {
   readonly #self: MemberId;
   readonly #hearOwn: (message: PeerMessage) => void;
@@ -296,8 +325,9 @@ interface Slowest {
 }
 
 /**
- * Who asks for a service again and again does not hear of a change at once. A server that leaves must wait for him, so members
- * tell each other of the slowest lately.
+ * Tracks the slowest polling clients of each service. A poller sees a change only at its next poll,
+ * so a draining server must wait for it. Members exchange their slowest recent pollers in status
+ * messages.
  */
 export class SlowReaders implements Readers {
   readonly #clock: Clock;
@@ -317,7 +347,10 @@ export class SlowReaders implements Readers {
     this.#slowest.set(service, { needsMs, atMs: this.#clock.nowMs() });
   }
 
-  /** For the others: the slowest by name, and one without a name for all that are left. */
+  /**
+   * Returns the entries for this member's status message: the slowest services by name, plus one
+   * unnamed entry that covers the rest.
+   */
   told(): readonly SlowReader[] {
     for (const [service, slowest] of this.#slowest)
       if (!this.#isRecent(slowest)) this.#slowest.delete(service);

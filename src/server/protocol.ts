@@ -1,6 +1,6 @@
 /**
- * What a member expects of a door and gives to it. Which doors there are is said by whoever starts the member; the
- * server knows none of them by name.
+ * The interface between a member and its protocol adapters. The code that starts the member chooses
+ * the adapters; the server does not depend on any of them.
  */
 
 import type { Logger, Time } from '../lib/environment.js';
@@ -17,86 +17,101 @@ export type DoorMetrics = Pick<
   'request' | 'slow' | 'inFlight' | 'door' | 'plaintext' | 'loginFailed' | 'asked'
 >;
 
-/** By which a member proves itself to clients, and they to it. */
+/** TLS settings with which the member and its clients authenticate each other. */
 export interface DoorTls {
   readonly source: CredentialSource;
-  /** `require`: nobody is served without TLS. */
+  /** In `require` mode, plaintext clients are rejected. */
   readonly mode: TlsMode;
-  /** What its operator calls the cluster: certificates name their clients in it. */
+  /** The cluster name that the operator configured. Client certificates must name this cluster. */
   readonly cluster: string;
 }
 
 export interface DoorContext {
   readonly service: Service;
   readonly metrics: DoorMetrics;
-  /** All that the member measures, for the door that shows it. */
+  /** The member's metrics registry, for the adapter that serves the metrics endpoint. */
   readonly registry: { readonly contentType: string; metrics(): Promise<string> };
   readonly logger: Logger;
   /** The member's clock. Adapters read no other; only socket timeouts use Node's timers. */
   readonly time: Time;
-  /** Hash of the token in the data directory. Left out: there is none. */
+  /** Hash of the owner token in the data directory. Omitted if there is no owner token. */
   readonly ownerHash?: string | undefined;
-  /** Everybody may read the metrics, whatever the rules of access say. */
+  /** If true, any client may read the metrics, regardless of the access rules. */
   readonly isMetricsOpen?: boolean | undefined;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts?: readonly string[] | undefined;
-  /** Left out: clients come without TLS. */
+  /** TLS settings for client connections. If omitted, clients connect in plaintext. */
   readonly tls?: DoorTls | undefined;
-  /** Left out: the member lives in another's process, whose machine is not its business. */
+  /**
+   * The member's self-diagnostics. Omitted if the member is embedded in another application's
+   * process.
+   */
   readonly examiner?: Examining | undefined;
-  /** What the operator has chosen for this door, by the names of its settings in the list of doors. */
+  /**
+   * The operator's settings for this protocol, keyed by the setting names in
+   * `protocols/definitions.ts`.
+   */
   readonly choices?: DoorChoices | undefined;
-  /** Names of all doors that open at this member. */
+  /** Names of all protocols that are enabled on this member. */
   readonly beside?: readonly string[] | undefined;
-  /** HOST:PORT; port 0 takes a free one. */
+  /** Listen address as HOST:PORT. Port 0 picks a free port. */
   readonly listen: string;
 }
 
 export interface MemberWork {
-  /** Answered. */
+  /** Total number of completed requests. */
   readonly requests: number;
-  /** The longest answer of the last minute or two. */
+  /** The longest request latency in the last one to two minutes. */
   readonly longestMs: number;
-  /** Of processors. */
+  /** Total CPU time used by the process. */
   readonly cpuMs: number;
 }
 
-/** What a member finds out when an operator asks. */
+/** Diagnostic information that a member collects on an operator's request. */
 export interface Examining {
-  /** Costs nothing worth mentioning. */
+  /** Current load counters. Cheap to read. */
   readonly work: MemberWork;
   examine(): Promise<MemberDiagnostics>;
-  /** Warnings and errors of its log since then, milliseconds since 1970. */
+  /** Returns the logged warnings and errors since `from`, in milliseconds since the Unix epoch. */
   warnings(from: number): readonly LogLine[];
-  /** Since then; the slowest first. */
+  /** Returns the slow requests since `from`, slowest first. */
   slowRequests(from: number): readonly SlowRequest[];
-  /** As many of each kind; whoever may read them. */
+  /** Returns the top `count` nodes by size and by child count, without filtering by permissions. */
   largestNodes(count: number): Promise<LargestNodes>;
 }
 
 export interface OpenDoor {
-  /** HOST:PORT that it listens on. */
+  /** The bound address, as HOST:PORT. */
   readonly address: string;
-  /** Takes no new work, tells its streams to move, and is gone within the time given. */
+  /**
+   * Stops accepting requests, tells streaming clients to reconnect elsewhere, and closes within the
+   * timeout.
+   */
   close(withinMs: number): Promise<void>;
 }
 
-/** As text, checked. What is left out was left to the door. */
+/** A protocol's settings as validated strings. The adapter supplies defaults for omitted ones. */
 export type DoorChoices = Readonly<Record<string, string | undefined>>;
 
 export interface DoorPlan {
-  /** HOST:PORT. */
+  /** Listen address as HOST:PORT. */
   readonly listen: string;
   readonly open: DoorOpener;
   readonly beside?: DoorContext['beside'];
-  /** All its clients are in the `namespace` that stands there. Left out: each says so itself, or it is the default one. */
+  /**
+   * The protocol's settings. A `namespace` setting applies to all its clients; without it, each
+   * client chooses a namespace or gets the default one.
+   */
   readonly choices?: DoorChoices | undefined;
 }
 
-/** Called once in each life of a member, when it knows its cluster. */
+/** Starts a protocol server. Called once per boot of the member, after its cluster is known. */
 export type DoorOpener = (context: DoorContext) => Promise<OpenDoor>;
 
-/** The service as it is for a door whose clients are all in one namespace: their protocol has no word for it. */
+/**
+ * Wraps the service so that all requests use one namespace. Used for protocols that cannot express
+ * namespaces.
+ */
 export function inNamespace(service: Service, namespace: string): Service {
   const root = rootOf(namespace);
   const { access } = service;

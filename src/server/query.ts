@@ -1,4 +1,7 @@
-/** What may be asked of the state, and what is answered. When a read runs is another's: `clients/reads.ts`. */
+/**
+ * Types of the read queries against the state and of their results. `clients/reads.ts` decides when
+ * a read runs.
+ */
 
 import type { AccessMode, NamedRule, Verb, Verdict } from '../model/access.js';
 import type { Departure, NodeVersion, ShownAct } from '../model/audit-records.js';
@@ -32,7 +35,7 @@ interface AboutService<Type> {
   readonly service: string;
 }
 
-/** A page of them: as many as `limit`, after one of them. */
+/** Pagination parameters: at most `limit` items, starting after the cursor `after`. */
 interface Page<After = string> {
   readonly after: After;
   readonly limit: number;
@@ -46,72 +49,82 @@ interface Routing {
 export type Query =
   | PointRead
   | (About<'list'> & Page & { readonly withData: boolean })
-  /** A node and everything below, parents first; `after` is a path. */
+  /** A node and all its descendants, parents first. `after` is a path. */
   | (About<'subtree'> & Page & { readonly withData: boolean })
-  /** How many nodes there are below. */
+  /** The number of descendants of a node. */
   | About<'count'>
-  /** The ephemeral nodes of the asker's session whose paths begin so. */
+  /** The ephemeral nodes of the client's session whose paths start with `prefix`. */
   | { readonly type: 'owned'; readonly prefix: string }
-  /** At one revision, each answered in its place as if alone. At most POINT_READS_MAX. */
+  /**
+   * Up to POINT_READS_MAX point reads at one revision, each authorized and executed independently.
+   */
   | { readonly type: 'several'; readonly queries: readonly PointRead[] }
   | About<'acl'>
-  /** What stands at a path, and stood there. */
+  /** The current and previous values of a node. */
   | About<'history'>
   | { readonly type: 'quotas' }
-  /** All of them, in the default one. */
+  /** All namespaces. Allowed only in the default namespace. */
   | { readonly type: 'namespaces' }
-  /** Instances in the order of joining, after one of them. */
+  /** A service's instances in registration order, starting after the cursor. */
   | (AboutService<'instances'> & Page<Creation | undefined> & Routing)
   | (Page & { readonly type: 'services' })
   | AboutService<'service'>
-  /** `service` empty: of all. `after` is "service/id". */
+  /**
+   * The overrides of a service, or of all services if `service` is empty. `after` is "service/id".
+   */
   | (AboutService<'overrides'> & Page)
-  /** Sorted by id; `after` is an id. */
+  /** A service's suspects, sorted by ID. `after` is an instance ID. */
   | (AboutService<'suspects'> & Page)
-  /** `id` empty: of all that were in the service. */
+  /** The departures of an instance, or of all instances of the service if `id` is empty. */
   | (AboutService<'departures'> & { readonly id: string })
   /** The TTL registration with this id. Internal: no adapter passes the result to a client. */
   | (AboutService<'ttlClaim'> & { readonly id: string })
-  /** Of all services, the latest first: those with this text in their id or address. */
+  /** Departures from all services whose ID or address contains `find`, newest first. */
   | { readonly type: 'left'; readonly find: string }
   | (Page<SessionId> & { readonly type: 'sessions' })
   /** One session and the paths of its nodes. */
   | (Page & { readonly type: 'session'; readonly session: SessionId })
-  /** Operators' acts, newest first; `before` 0: from the newest. */
+  /** The audit log, newest first. A `before` of 0 starts at the newest entry. */
   | {
       readonly type: 'audit';
       readonly before: Revision;
       readonly limit: number;
-      /** Also changes that ended values which are kept. */
+      /** If true, also includes the changes to nodes whose previous values are retained. */
       readonly withValues: boolean;
     }
-  /** Of access, all of them. */
+  /** All access rules. */
   | { readonly type: 'rules' }
-  /** What would come of a registration; `time`: milliseconds since 1970. */
+  /** A dry run of a registration. `time` is in milliseconds since the Unix epoch. */
   | { readonly type: 'previewRegister'; readonly body: Register; readonly time: number }
-  /** What a change of the rules would take off the roll. */
+  /** The instances that a change to the access rules would deregister. */
   | { readonly type: 'preview'; readonly change: RuleChange }
-  /** Whether somebody may do something, and by which rule. No identities: whether the asker may. */
+  /**
+   * Whether the given identities may perform an action, and which rule decides. With no identities,
+   * checks the client itself.
+   */
   | (About<'explain'> & { readonly identities: readonly string[]; readonly verb: Verb });
 
-/** What takes so little to answer that many may be asked together. */
+/** A read of a single path, cheap enough to be batched. */
 export type PointRead =
   | About<'get'>
-  /** Nothing but its stat, which a listing of its parent shows too: READ on either is enough. */
+  /**
+   * Only the node's stat. READ on the node or its parent is enough, because listing the parent also
+   * reveals it.
+   */
   | About<'stat'>
-  /** All children by name and nothing else of them, at one revision. */
+  /** The names of all children, at one revision. */
   | About<'names'>;
 
-/** Of what is answered in pages: whether there are others after them. */
+/** Mixin for paginated results. `more` is true if there are further pages. */
 type Part = { readonly more: boolean };
 
 export type Answer =
   | { readonly type: 'node'; readonly node: TreeNode | undefined }
-  /** undefined: there is no such node. */
+  /** `stat` is undefined if the node does not exist. */
   | { readonly type: 'stat'; readonly stat: NodeStat | undefined }
   | {
       readonly type: 'nodes';
-      /** undefined: the parent does not exist. */
+      /** Undefined if the parent does not exist. */
       readonly nodes: readonly TreeNode[] | undefined;
       readonly more: boolean;
       /** The effective instances of the whole service by id, if routing may change the list. */
@@ -119,23 +132,23 @@ export type Answer =
     }
   | {
       readonly type: 'names';
-      /** Of the parent; undefined: it does not exist. */
+      /** The parent's stat, or undefined if it does not exist. */
       readonly stat: NodeStat | undefined;
       readonly names: NameList;
     }
   | {
       readonly type: 'count';
-      /** undefined: there is no such node. What is below one that may not be read is not counted. */
+      /** Undefined if the node does not exist. Descendants of unreadable nodes are not counted. */
       readonly count: number | undefined;
-      /** They are more than can be counted in one piece: the count is 0. */
+      /** True if there are too many nodes to count at once. `count` is 0 then. */
       readonly isTooLarge: boolean;
     }
-  /** In no order. */
+  /** The session's ephemeral paths, in no particular order. */
   | { readonly type: 'owned'; readonly paths: readonly string[]; readonly isTooLarge: boolean }
   | {
       readonly type: 'several';
       readonly answers: readonly Answer[];
-      /** They are more than WHOLE_ANSWER_BYTES_MAX, and left out. */
+      /** True if the results exceed WHOLE_ANSWER_BYTES_MAX. They are omitted then. */
       readonly isTooLarge: boolean;
     }
   | {
@@ -143,7 +156,7 @@ export type Answer =
       readonly services: readonly {
         readonly name: string;
         readonly instances: number;
-        /** To be UP; 0: nobody has said. */
+        /** The number of instances expected to be UP, or 0 if it is not set. */
         readonly expected: number;
         readonly counts: StateCounts;
         readonly health: ServiceHealth;
@@ -152,10 +165,10 @@ export type Answer =
     }
   | {
       readonly type: 'acl';
-      /** undefined: the node does not exist. */
+      /** Undefined if the node does not exist. */
       readonly found: { readonly acl: readonly AclEntry[]; readonly stat: NodeStat } | undefined;
     }
-  /** The latest first. */
+  /** The node's values, newest first. */
   | { readonly type: 'history'; readonly values: readonly NodeVersion[] }
   | { readonly type: 'quotas'; readonly quotas: readonly QuotaUsage[] }
   | { readonly type: 'namespaces'; readonly namespaces: readonly NamespaceView[] }
@@ -164,29 +177,29 @@ export type Answer =
   | (Part & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
   /** `claim` is undefined if the id is free, or registered in another way. */
   | { readonly type: 'ttlClaim'; readonly claim: TtlClaim | undefined }
-  /** Oldest first. */
+  /** The matching departures, oldest first. */
   | { readonly type: 'departures'; readonly departures: readonly Departure[] }
   | (Part & { readonly type: 'sessions'; readonly sessions: readonly SessionInfo[] })
   | {
       readonly type: 'session';
-      /** undefined: there is none. */
+      /** Undefined if the session does not exist. */
       readonly session: SessionInfo | undefined;
       readonly paths: readonly string[];
       readonly more: boolean;
     }
-  /** Newest first. */
+  /** Audit log entries, newest first. */
   | { readonly type: 'audit'; readonly entries: readonly ShownAct[]; readonly more: boolean }
   | { readonly type: 'rules'; readonly rules: readonly NamedRule[] }
   | { readonly type: 'registration'; readonly preview: Refused | ClaimPreview }
   | { readonly type: 'losses'; readonly losses: readonly ServiceLoss[] }
   | {
       readonly type: 'verdict';
-      /** Of whom. */
+      /** The identities that the decision applies to. */
       readonly identities: readonly string[];
       readonly verdict: Verdict;
       readonly mode: AccessMode;
     }
-  /** The asker may not read that path, or lacks that grant. */
+  /** Permission denied. `what` is the unreadable path or a description of the missing grant. */
   | { readonly type: 'denied'; readonly what: string };
 
 export interface TtlClaim {
@@ -196,15 +209,18 @@ export interface TtlClaim {
   readonly formerAddresses: readonly string[];
 }
 
-/** Of a service's instances. */
+/** The number of a service's instances in each state. */
 export interface StateCounts {
   readonly up: number;
   readonly starting: number;
   readonly draining: number;
   readonly down: number;
-  /** Nobody knows whether they are still UP. */
+  /** Instances that timed out, so that it is unknown whether they are still UP. */
   readonly suspect: number;
-  /** These counts, and how many are to be UP, have been so since then: milliseconds since 1970. */
+  /**
+   * Time of the last change to these counts or to the expected count, in milliseconds since the
+   * Unix epoch.
+   */
   readonly since: number;
 }
 
@@ -212,13 +228,13 @@ export interface ServiceView {
   readonly service: string;
   readonly exists: boolean;
   readonly settings: ServiceSettings;
-  /** Of the settings: for compare-and-set. */
+  /** Version of the settings, for compare-and-set. */
   readonly version: number;
-  /** Of the latest change of the settings; 0: never set. */
+  /** Revision of the latest settings change, or 0 if they were never set. */
   readonly settingsRevision: Revision;
   readonly instances: number;
   readonly counts: StateCounts;
   readonly health: ServiceHealth;
-  /** Subscribers and watches of the service at this member. */
+  /** Number of subscribers and watches of the service on this member. */
   readonly subscribers: number;
 }

@@ -1,8 +1,9 @@
 /**
- * The one interface that doors call. A door attaches a connection, submits requests in batches and
- * gets everything back (answers, failures, events, touch answers) through one ordered sink: there is
- * no promise per operation. Behind it live the order of each connection (pipelined reads and writes,
- * event before newer read), forwarding to the leader, sessions and watches, once for all doors.
+ * The member's API for protocol adapters. An adapter attaches a connection, submits requests in
+ * batches, and receives everything (responses, failures, events, touch responses) through one
+ * ordered sink; there is no promise per operation. Per-connection ordering (pipelined reads and
+ * writes, events before newer reads), forwarding to the leader, sessions and watches are
+ * implemented behind this interface, once for all protocols.
  */
 
 import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../model/access.js';
@@ -23,23 +24,32 @@ import type { Connections } from './connection-limiter.js';
 import type { Answer, Query } from './query.js';
 
 export interface Service {
-  /** How many clients may be connected, through all doors together. */
+  /** The connection limiter shared by all protocols. */
   readonly connections: Connections;
-  /** About single members, which another one is to answer. */
+  /** Forwards requests about a specific member to that member. */
   readonly questions: Questions;
   readonly readers: Readers;
-  /** For what doors answer by themselves. */
+  /** Authorization checks for requests that protocol adapters serve themselves. */
   readonly access: Access;
-  /** A connection arrives. Everything for it goes to `sink` until `close`. */
+  /** Attaches a new client connection. All its deliveries go to `sink` until it is closed. */
   attach(options: AttachOptions, sink: Sink): Attachment;
-  /** What may be written into log and state now (`model/cluster-version.ts`); it never falls. */
+  /**
+   * The cluster version, which determines the formats that may be written
+   * (`model/cluster-version.ts`). It never decreases.
+   */
   readonly clusterVersion: number;
   status(): ServiceStatus;
-  /** Every configured member, with what it last said of itself. */
+  /** Returns every configured member with its last reported status. */
   members(): readonly MemberView[];
-  /** Who watches services here, or one of them: as many as `limit`, the worst off first. */
+  /**
+   * Lists up to `limit` clients on this member that watch the service (or any service, if empty),
+   * stale and lagging ones first.
+   */
   callers(request: { readonly service: string; readonly limit: number }): CallersPage;
-  /** How calls went, as callers have told this member: of services that these may read. */
+  /**
+   * Returns the call statistics reported to this member, for the services that the principal may
+   * read.
+   */
   calls(request: CallsQuestion, asker: Pick<AttachOptions, 'identities' | 'namespace'>): CallsPage;
   /**
    * Whether the effective instances of a service are the registered ones, and it has had no split
@@ -50,19 +60,24 @@ export interface Service {
     asker: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): boolean;
   /**
-   * What has happened since `from`, milliseconds since 1970, as this member saw it. Of an instance, "service/id": only the crowd
-   * in which it left last, which names it alone.
+   * Returns the cluster events that this member saw since `from` (milliseconds since the Unix
+   * epoch). If `instance` ("service/id") is given, returns only the bulk change in which it last
+   * left, naming only that instance.
    */
   timeline(from: number, instance?: string): Timeline;
-  /** Asks the leader, wherever it is; `answer` is called once. `timeoutMs` 0: the default. */
+  /**
+   * Sends a membership request to the leader and calls `respond` exactly once. A `timeoutMs` of 0
+   * selects the default.
+   */
   changeMembers(
     request: MembershipRequest,
     timeoutMs: number,
     answer: (answer: MembershipAnswer) => void,
   ): void;
   /**
-   * The blocks of a backup: the whole state at a revision that holds every change acknowledged before the first was asked
-   * for, whoever may read it. Throws RollcallError. The state is held on disk until it is read to the end or left.
+   * Streams a backup: the complete state, without permission filtering, including every write
+   * acknowledged before the first block was requested. Throws RollcallError on failure. The
+   * checkpoint is pinned on disk until the stream is consumed or abandoned.
    */
   backup(): AsyncIterable<Uint8Array>;
 }
@@ -72,45 +87,67 @@ export interface RoutingQuestion {
   readonly since: number;
 }
 
-/** Who asks for services again and again does not hear of a change at once. */
+/** Tracks clients that poll services, and therefore see changes only after a delay. */
 export interface Readers {
-  /** Somebody has asked for it, and will have heard of a change of now after so long. */
+  /** Records a poll of the service by a client that will see a change made now after `needsMs`. */
   heard(service: string, needsMs: number): void;
-  /** How long a server of that service waits between saying that it drains and leaving. */
+  /**
+   * Returns how long a server of the service should wait between starting to drain and
+   * deregistering.
+   */
   waitMs(service: string): number;
 }
 
-/** What a door says to such a question about the member here. */
+/** Serves a client request about this member and returns the encoded response. */
 export type Respond = (question: PassedQuestion) => Promise<Uint8Array>;
 
 export interface Questions {
-  /** By the door for clients, when it opens. */
+  /** Sets the handler for requests about this member. Called by the gRPC adapter when it starts. */
   answerWith(respond: Respond): void;
-  /** `member`: its name. Rejects with a RollcallError that says what is in the way. */
+  /**
+   * Forwards a request to the member with the given name. Rejects with a RollcallError that
+   * explains the failure.
+   */
   ask(member: string, question: PassedQuestion, asker: Asker): Promise<Uint8Array>;
 }
 
 export interface Asker {
-  /** To whom the question is counted. */
+  /** The client's identities, which determine the quota that the request counts against. */
   readonly identities: readonly string[];
-  /** He waits no longer. */
+  /** Maximum time that the client waits for the response. */
   readonly timeoutMs: number;
 }
 
 export interface Access {
-  /** Why they may not; undefined: they may, or it is only reported. */
+  /**
+   * Returns the denial reason, or undefined if access is allowed or the denial is only reported.
+   */
   problem(identities: readonly string[], verb: Verb, path: string): string | undefined;
-  /** Whether `problem` would allow it. It reports no denial, so it suits filters. */
+  /**
+   * Returns whether `checkAccess` would allow the action. It does not report denials, so it suits
+   * filtering.
+   */
   allows(identities: readonly string[], verb: Verb, path: string): boolean;
-  /** Whether the access lists of a node, and of those above it, let them see it; rules are another matter. */
+  /**
+   * Returns whether the ACLs of a node and its ancestors let the client see it. Does not check RBAC
+   * rules.
+   */
   isShown(identities: readonly string[], path: string): boolean;
-  /** Rules are enforced, and they have no role. */
+  /** Returns true if rules are enforced and the identities have no role. */
   isStranger(identities: readonly string[]): boolean;
-  /** Calls `judge` once, when this member knows all rules that were acknowledged by now; soon in any case. */
+  /**
+   * Calls `callback` once, when this member has applied all rule changes acknowledged so far, or
+   * after a short timeout.
+   */
   whenCertain(judge: () => void): void;
-  /** They may operate the whole cluster, whether rules are enforced or not: the last places are for them. */
+  /**
+   * Returns whether the identities may operate the whole cluster, even if rules are not enforced.
+   * Reserved capacity is for them.
+   */
   isOperator(identities: readonly string[]): boolean;
-  /** Why nobody who is only this may learn anything of the namespace with this root. */
+  /**
+   * Returns the denial reason if the identities may not access the namespace with this root at all.
+   */
   strangerProblem(identities: readonly string[], root: string): string | undefined;
   token(name: string): TokenRule | undefined;
   /** The expiring tokens that a client in the namespace with this root may see. */
@@ -119,25 +156,26 @@ export interface Access {
     root: string,
     now: number,
   ): readonly ExpiringToken[];
-  /** Another one after each change of a rule. */
+  /** Identity token for the current access rules. It is a new object after every rule change. */
   readonly era: object;
-  /** What somebody may do can depend on the address that he comes from. */
+  /** True if authorization can depend on the client's address. */
   readonly heedsAddresses: boolean;
-  /** What the audit calls somebody who says that this is his name. */
+  /** Returns the actor to record in the audit log for a client that claims the given name. */
   sign(said: string, identities: readonly string[]): string;
   /** The issuers whose JWTs are trusted, by name. */
   readonly issuers: ReadonlyMap<string, IssuerRule>;
 }
 
 export interface AttachOptions {
-  /** "scheme:id" of whoever is behind the connection; empty for the anonymous world. */
+  /** The client's identities, each as "scheme:id". Empty for an anonymous client. */
   readonly identities: readonly string[];
   /**
-   * True: one client's stream; answers come in the order of the requests, and it may carry a session.
-   * False: a bundle of unrelated unary calls; each is answered as soon as it can be.
+   * True for a single client's stream: responses are sent in request order, and it may carry a
+   * session. False for a group of unrelated unary calls, each of which gets its response as soon as
+   * possible.
    */
   readonly ordered: boolean;
-  /** It is told where the members are, whenever that has changed. */
+  /** If true, the client is sent the member addresses whenever they change. */
   readonly followsMembers?: boolean;
   /**
    * For ZooKeeper's clients: suspects whose session timed out do not exist in its point reads, ACL
@@ -147,59 +185,87 @@ export interface AttachOptions {
   /** Its watches are the member's own bookkeeping, and do not count as subscribers of a service. */
   readonly isInternal?: boolean;
   /**
-   * Whose nodes, services and sessions it sees, and no others. Left out or empty: that of its token, or the default one.
-   * Whether it may is said with each answer. Validated with `namespaceProblem` by the door.
+   * The only namespace whose nodes, services and sessions the client sees. If omitted or empty, it
+   * is the token's namespace or the default one. Access to it is checked on each request. The
+   * protocol adapter must validate it with `namespaceProblem`.
    */
   readonly namespace?: string | undefined;
 }
 
 export interface Attachment {
-  /** Never throws; what cannot be accepted is answered as a failure. Bodies are kept, not copied. */
+  /**
+   * Submits requests. Never throws; a rejected request gets a failure delivery. Request bodies are
+   * retained, not copied.
+   */
   submit(requests: readonly Request[]): void;
-  /** The client's highest consecutively received seq + 1, told with each later write. */
+  /**
+   * Sets the acknowledgment (the highest consecutively received sequence number + 1) that is sent
+   * with later writes.
+   */
   acknowledge(ackedSeq: number): void;
   /**
-   * Who is behind the connection from the next request on: clients of some doors say so late. Open watches
-   * are judged by it at once. Validated with `identitiesProblem` by the door.
+   * Sets the client's identities for subsequent requests, for protocols that authenticate after
+   * connecting. Open watches use them immediately. The protocol adapter must validate them with
+   * `identitiesProblem`.
    */
   identify(identities: readonly string[]): void;
-  /** Its caller takes no more answers for now: its reads wait until `drained`, its changes do not. */
+  /** Applies backpressure: reads wait until `drained` is called. Writes continue. */
   holdReads(): void;
-  /** The sink had refused more (`unsentBytes` above its bound), or held its reads, and takes again. */
+  /**
+   * Resumes deliveries after the sink was full (`unsentBytes` above its limit) or reads were
+   * paused.
+   */
   drained(): void;
-  /** `peerClosed`: the client's side ended the connection: its disconnect grace begins. Otherwise (the member's own doing) nothing is reported. */
+  /**
+   * Closes the attachment. `peerClosed` means that the client disconnected, which starts its
+   * session's grace period. A `local` close is not reported to the leader.
+   */
   close(reason: 'peerClosed' | 'local'): void;
 }
 
 export interface Sink {
-  /** All that one turn of the member has for this connection, in order. Must not call back synchronously. */
+  /**
+   * Receives this connection's deliveries of one event-loop iteration, in order. Must not call back
+   * into the attachment synchronously.
+   */
   deliver(batch: readonly Delivery[]): void;
-  /** Bytes accepted and not yet handed to the kernel; past ATTACHMENT_UNSENT_BYTES_MAX deliveries wait. */
+  /**
+   * Returns the bytes buffered but not yet passed to the kernel. Above ATTACHMENT_UNSENT_BYTES_MAX,
+   * deliveries are held back.
+   */
   unsentBytes(): number;
 }
 
 interface Base {
-  /** Chosen by the door, unique among the open requests of the attachment. */
+  /**
+   * Request ID chosen by the protocol adapter. Must be unique among the attachment's pending
+   * requests.
+   */
   readonly id: number;
-  /** The door's caller gives up after this; 0 means the default. */
+  /** The client's timeout for this request. 0 selects the default. */
   readonly timeoutMs: number;
 }
 
-/** A change. Inside a session `seq` ≥ 1 (rising by one), otherwise 0. */
+/** A write request. Within a session, `seq` starts at 1 and increases by one; otherwise it is 0. */
 export interface WriteRequest extends Base {
   readonly type: 'write';
   readonly kind: CommandKind;
-  /** From `encodeBody`; validated with `validateBody` by the door. */
+  /**
+   * The output of `encodeBody`. The protocol adapter must have validated it with `validateBody`.
+   */
   readonly body: Uint8Array;
   readonly seq: number;
-  /** Of a change of the rules: harm that its sender knows of. */
+  /** For access rule changes: the risks that the client has explicitly confirmed. */
   readonly accepts?: Accepted;
 }
 
 export interface Accepted {
-  /** Instances that leave the roll, however many. */
+  /** The client accepts that any number of instances may be deregistered. */
   readonly losses: boolean;
-  /** Rules are enforced although whoever reaches the port of a member may join, and do everything. */
+  /**
+   * The client accepts enforcing rules although any process that reaches a peer port can join and
+   * gain full access.
+   */
   readonly strangersAsMembers: boolean;
 }
 
@@ -208,11 +274,11 @@ export interface OpenSessionRequest extends Base {
   readonly secretHash: Uint8Array;
   readonly timeoutMsWanted: number;
   readonly graceMs: number;
-  /** What the client says of itself; for people. */
+  /** Human-readable description that the client gives itself. */
   readonly label: string;
 }
 
-/** From here on the attachment speaks for the session. */
+/** Attaches the connection to an existing session. */
 export interface AttachSessionRequest extends Base {
   readonly type: 'attachSession';
   readonly session: SessionId;
@@ -220,8 +286,9 @@ export interface AttachSessionRequest extends Base {
 }
 
 /**
- * The attachment speaks for a session that others speak for as well: nothing is written, and nobody is MOVED. Answered as
- * `attachSession`, by what this member knows: SESSION_EXPIRED may mean that it is behind.
+ * Attaches the connection to a session that other connections also use. Nothing is written to the
+ * log and no connection gets MOVED. The response is like that of `attachSession` but based on local
+ * state, so SESSION_EXPIRED may mean that this member is behind.
  */
 export interface ShareSessionRequest extends Base {
   readonly type: 'shareSession';
@@ -232,17 +299,26 @@ export interface ReadRequest extends Base {
   readonly type: 'read';
   readonly query: Query;
   readonly consistency: 'linearizable' | 'session';
-  /** Session reads: answered once the member has applied this far. One that the cluster never reached is ignored. */
+  /**
+   * For session reads: the minimum revision that the member must have applied. It is ignored if the
+   * cluster never reached it.
+   */
   readonly minRevision: Revision;
 }
 
-/** Answered (`touched`) when the leader has confirmed a report that includes it. */
+/**
+ * Session heartbeat. It gets a `touched` response once the leader has confirmed a report that
+ * includes it.
+ */
 export interface TouchRequest {
   readonly type: 'touch';
   readonly number: number;
 }
 
-/** How calls to services went since the client said so last. Not answered: nonsense is passed over. */
+/**
+ * Call statistics since the client's previous report. It gets no response, and invalid data is
+ * ignored.
+ */
 export interface CallsReport {
   readonly type: 'calls';
   readonly services: readonly ServiceReport[];
@@ -250,13 +326,14 @@ export interface CallsReport {
 
 export interface WatchStart extends Base {
   readonly type: 'watch';
-  /** Names the watch in deliveries; unique on the attachment. */
+  /** Watch ID used in deliveries. Must be unique on the attachment. */
   readonly watch: number;
   readonly path: string;
   readonly scope: WatchScope;
   /**
-   * 'snapshot': the nodes in scope first. A revision: everything after it. 'foreign': the same as a revision of
-   * another history, for which a snapshot makes up that is marked so.
+   * Where the watch starts. 'snapshot': with the current nodes in scope. A revision: with all
+   * events after it. 'foreign': the client's revision is from another cluster epoch, so it gets a
+   * resync snapshot.
    */
   readonly start: 'now' | 'snapshot' | 'foreign' | Revision;
 }
@@ -267,8 +344,8 @@ export interface WatchEnd {
 }
 
 /**
- * 'names': children that come and go as ZooKeeper's clients see it (`visibleEventType`), without
- * their data, for whoever may list them.
+ * What a watch covers. 'names' reports children being created and deleted as ZooKeeper clients see
+ * it (`visibleEventType`), without data, and requires only permission to list them.
  */
 export type WatchScope = 'node' | 'children' | 'names' | 'subtree';
 
@@ -283,13 +360,13 @@ export type Request =
   | WatchStart
   | WatchEnd;
 
-/** To the request with that id, from the state at that revision. */
+/** Common fields of a response: the request ID and the revision of the state that it reflects. */
 interface Reply {
   readonly id: number;
   readonly revision: Revision;
 }
 
-/** Why a request is not answered, and whether it may have had an effect. */
+/** Why a request failed, and whether it may have had an effect. */
 export interface Failure {
   readonly code: ErrorCode;
   readonly outcome: FailureOutcome;
@@ -299,7 +376,7 @@ export interface Failure {
 export type SessionEnd = 'closed' | 'expired' | 'disconnected' | 'revoked' | 'moved';
 
 export type Delivery =
-  /** A change was applied; refusals are outcomes too. */
+  /** The outcome of an applied write, which may be a rejection by the state machine. */
   | (Reply & { readonly type: 'outcome'; readonly outcome: Outcome })
   | (Reply & { readonly type: 'answer'; readonly answer: Answer })
   | (Failure & { readonly type: 'failure'; readonly id: number; readonly retryAfterMs: number })
@@ -309,12 +386,14 @@ export type Delivery =
       readonly watch: number;
       readonly nodes: readonly TreeNode[];
       readonly revision: Revision;
-      /** Until then, events in between change what the parts have shown. */
+      /**
+       * True for the last page. Before that, events between pages update the nodes already sent.
+       */
       readonly complete: boolean;
       readonly resync: boolean;
-      /** Marked because the watch was to go on from a revision of another history. */
+      /** True if this is a resync because the requested revision is from another cluster epoch. */
       readonly isForeign: boolean;
-      /** Parts before this one are void. */
+      /** True if the snapshot restarted, so that earlier pages must be discarded. */
       readonly restarted: boolean;
     }
   | { readonly type: 'touched'; readonly number: number }
@@ -322,57 +401,68 @@ export type Delivery =
   | { readonly type: 'stale'; readonly ageMs: number }
   | { readonly type: 'live'; readonly revision: Revision }
   | { readonly type: 'sessionEnded'; readonly cause: SessionEnd }
-  /** The rules of access have changed, and nothing is for this client any more: the door must close the connection. */
+  /**
+   * The access rules changed and the client lost access. The protocol adapter must close the
+   * connection.
+   */
   | { readonly type: 'dismissed'; readonly why: string }
-  /** Requests are open and nothing was said for 250 ms. */
+  /** Keepalive, sent when requests are pending and nothing was delivered for 250 ms. */
   | { readonly type: 'progress' }
   | MembersFound;
 
-/** Where clients reach the members: HOST:PORT. */
+/** The client addresses of all members, as HOST:PORT. */
 export interface MembersFound {
   readonly type: 'members';
   readonly addresses: readonly string[];
 }
 
 export interface ServiceStatus extends TreeFigures {
-  /** What its operator calls the cluster. */
+  /** The cluster name that the operator configured. */
   readonly cluster: string;
-  /** All revisions here are of this one. */
+  /** The cluster epoch to which all revisions in this status belong. */
   readonly history: History;
   readonly self: MemberStatus;
-  /** Name of the leader it follows. */
+  /** Name of the current leader, if known. */
   readonly leader: string | undefined;
   readonly hasQuorum: boolean;
-  /** Its disk was damaged: every request is refused until it has refetched its state. */
+  /**
+   * True if the member's disk was damaged. It rejects all requests until it has refetched its
+   * state.
+   */
   readonly isQuarantined: boolean;
   readonly confirmationAgeMs: number;
   readonly watches: number;
-  /** What this member has proposed as a leader. */
+  /** Sizes of the entries that this member has proposed as leader. */
   readonly proposals: ProposalFigures;
   readonly uptimeMs: number;
-  /** Connections of clients now. */
+  /** Number of open client connections. */
   readonly connections: number;
-  /** Streams of clients that use this member: spare connections have none. */
+  /** Number of client streams on this member. Standby connections have none. */
   readonly clients: number;
-  /** Watches resume without a snapshot after this revision or a later one. */
+  /** The oldest revision from which a watch can resume without a snapshot. */
   readonly compactRevision: Revision;
-  /** The state on disk, apart from the log, is of this revision. */
+  /** Revision of the latest checkpoint on disk. */
   readonly checkpointIndex: Revision;
-  /** On disk: the rows of the latest checkpoint of this life, and the log. */
+  /**
+   * Size of the rows in the latest checkpoint taken since startup. `logBytes` is the size of the
+   * log on disk.
+   */
   readonly stateBytes: number;
   readonly logBytes: number;
-  /** Free on the disk of the data directory; undefined when it cannot be told. */
+  /** Free bytes on the data directory's disk, or undefined if unknown. */
   readonly diskFreeBytes: number | undefined;
-  /** Members disagree about the state and no majority holds one: nothing is served. */
+  /** True if member states have diverged without a majority. No requests are served then. */
   readonly isCorrupt: boolean;
-  /** 0: never set. */
+  /** The target number of voters, or 0 if it was never set. */
   readonly targetVoters: number;
-  /** The cluster version rises without an operator. */
+  /** True if the cluster version is raised automatically. */
   readonly isAutoUpgraded: boolean;
   readonly accessMode: AccessMode;
 }
 
-/** Bytes of the entries that a member has proposed as a leader; −1: none yet. */
+/**
+ * Sizes in bytes of the entries that a member has proposed as leader, or −1 if there are none yet.
+ */
 export interface ProposalFigures {
   readonly last: number;
   readonly min: number;
@@ -381,12 +471,12 @@ export interface ProposalFigures {
 
 export interface MemberView {
   readonly status: MemberStatus;
-  /** False: not heard of lately; the rest is the last that was said. */
+  /** False if the member has sent no status recently. `status` is then the last one received. */
   readonly reachable: boolean;
-  /** How long it has not been heard of; Infinity: never since this member started. */
+  /** Time since the member's last status, or Infinity if none arrived since this member started. */
   readonly silentMs: number;
-  /** Where the others look for it: HOST:PORT. */
+  /** The member's peer address in the cluster configuration, as HOST:PORT. */
   readonly configuredAddress: string;
-  /** False: it learns, and counts for no majority. */
+  /** False for a learner, which does not count toward the quorum. */
   readonly isVoter: boolean;
 }

@@ -1,4 +1,7 @@
-/** How often a member does what. Production values here; simulations draw their own. */
+/**
+ * Timing parameters and limits of a member. These are the production values; simulations randomize
+ * their own.
+ */
 
 import { KNOWN_VERSION } from '../model/cluster-version.js';
 import {
@@ -17,37 +20,48 @@ import {
 export type Tuning = Readonly<typeof DEFAULT_TUNING>;
 
 export const DEFAULT_TUNING = {
-  /** Raft's clock: heartbeat and election below are counted in it. */
+  /** Length of a Raft tick. The heartbeat interval and election timeout are counted in ticks. */
   raftTickMs: 15,
   heartbeatTicks: 5,
   electionTicksMin: 30,
   electionTicksMax: 50,
-  /** Touches and close reports travel, and countdowns advance, once per session tick. */
+  /**
+   * Interval at which touches and disconnects are reported to the leader and expiry timers advance.
+   */
   sessionTickMs: 100,
-  /** Watches of an idle stream get a bookmark this often. */
+  /** Interval at which watching connections receive a bookmark. */
   bookmarkMs: 500,
   statusMs: 500,
-  /** A container goes this long after its last child. */
+  /** A container node is deleted this long after its last child. */
   containerIdleMs: CONTAINER_IDLE_MS,
-  /** A read round without an answer is begun anew. */
+  /** A ReadIndex round is retried after this long without a response. */
   readRetryMs: 150,
-  /** Forwarded commands without progress are sent again. */
+  /** Forwarded commands are resent after this long without progress. */
   forwardRetryMs: 500,
-  /** Forwarded and not yet applied, per member: bounds what a leader has to hold. */
+  /**
+   * Maximum bytes that a member may have forwarded but not applied. This bounds the leader's memory
+   * use.
+   */
   forwardWindowBytes: 8 * 1024 * 1024,
   checkpointEntries: CHECKPOINT_ENTRIES,
   checkpointBytes: CHECKPOINT_BYTES,
   checkpointIntervalMs: CHECKPOINT_INTERVAL_MS,
-  /** Of log, written last: so much is kept at least. */
+  /** Minimum amount of recent log to retain after compaction. */
   logKeptBytes: LOG_KEPT_BYTES,
   historyEventsMax: HISTORY_EVENTS_MAX,
   historyBytesMax: HISTORY_BYTES_MAX,
   watchesToldAtOnceMax: WATCHES_TOLD_AT_ONCE_MAX,
   watchesMax: WATCHES_MAX,
-  /** Of the whole cluster. */
+  /** Maximum number of sessions in the whole cluster. */
   sessionsMax: SESSIONS_MAX,
-  /** Not heard for so long a voter may be replaced: far above any pause that it comes back from by itself. */
+  /**
+   * A voter that is unreachable for this long may be replaced. It is far longer than any pause that
+   * a member recovers from.
+   */
   silentMs: 5_000,
-  /** The newest cluster version that this build knows; tests start members of older and newer builds with another. */
+  /**
+   * The newest cluster version that this build supports. Tests override it to simulate older and
+   * newer builds.
+   */
   maxSupportedVersion: KNOWN_VERSION,
 };

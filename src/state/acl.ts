@@ -1,8 +1,9 @@
 /**
- * Access lists, each held once. Ids are this member's own (events carry them to the place of delivery);
- * what is replicated is the list. Id 0 is the open list: everyone may do everything. Schemes are
- * ZooKeeper's: world and ip are understood here, auth is resolved when a list is set, any other is an
- * identity that must be the sender's to the letter.
+ * Interned, reference-counted node ACLs. ACL ids are local to this member, and events carry them so
+ * that the ACL can be checked on delivery; only the ACL contents are replicated. Id 0 is the open
+ * ACL, which allows everything. The schemes are ZooKeeper's: `world` and `ip` are interpreted here,
+ * `auth` is expanded when an ACL is set, and any other scheme must match one of the sender's
+ * identities exactly.
  */
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../lib/net/address.js';
 import type { Revision } from '../model/ids.js';
@@ -12,7 +13,7 @@ import type { Refused } from '../model/outcome.js';
 
 interface Rule {
   readonly permissions: number;
-  /** undefined: anyone. */
+  /** The identity or IP range that the entry applies to. Undefined matches every client. */
   readonly whom: string | IpRange | undefined;
 }
 
@@ -20,11 +21,11 @@ export interface AccessList {
   readonly id: number;
   readonly entries: readonly AclEntry[];
   readonly rules: readonly Rule[];
-  /** Of the entries; equal lists are one. */
+  /** The serialized entries, used as the interning key so that equal ACLs share one object. */
   readonly text: string;
-  /** How many nodes have it. */
+  /** The number of nodes that use this ACL. */
   holders: number;
-  /** Of the last event that carries it. */
+  /** The revision of the last event that refers to this ACL. */
   usedAt: number;
 }
 
@@ -38,26 +39,38 @@ export const OPEN_ACCESS: AccessList = {
 };
 
 const IP_PREFIX = 'ip:';
-/** Lists without a node are looked through when there are twice as many as were left last time, and these. */
+/**
+ * Unreferenced ACLs are swept when their number exceeds twice the number that survived the previous
+ * sweep, plus this constant.
+ */
 const IDLE_MIN = 64;
 
-/** Invariant: holds the lists of all nodes, and of all events that the history holds. */
+/**
+ * The table of interned ACLs. Invariant: it contains the ACL of every node and of every event in
+ * the event history.
+ */
 export class AccessTable {
   readonly #byId = new Map<number, AccessList>();
   readonly #byText = new Map<string, AccessList>();
-  /** No node has them any more. */
+  /** ACLs that no node uses any more. */
   readonly #idle = new Set<AccessList>();
   #idleMax = IDLE_MIN;
   #lastId = OPEN_ACCESS.id;
-  /** One has named an address, in this life of the member: what somebody may do can depend on where he is. */
+  /**
+   * True once any ACL with an `ip` entry has been interned since this member started. Permissions
+   * may then depend on the client's address.
+   */
   namesAddresses = false;
 
-  /** Besides the open one. */
+  /** The number of interned ACLs, excluding the open ACL. */
   get size(): number {
     return this.#byId.size;
   }
 
-  /** The node that gets it must be told of by `hold`. */
+  /**
+   * Returns the shared object for these ACL entries. The caller must call `retain` when it assigns
+   * the ACL to a node.
+   */
   intern(entries: readonly AclEntry[]): AccessList {
     if (entries.length === 0) return OPEN_ACCESS;
     const text = JSON.stringify(entries.map((e) => [e.scheme, e.id, e.permissions]));
@@ -75,7 +88,7 @@ export class AccessTable {
     return id === OPEN_ACCESS.id ? OPEN_ACCESS : this.#byId.get(id);
   }
 
-  /** A node has it from now on. */
+  /** Increments the ACL's reference count when a node starts using it. */
   hold(list: AccessList): void {
     if (list === OPEN_ACCESS || list.holders++ > 0) return;
     this.#idle.delete(list);
@@ -83,14 +96,17 @@ export class AccessTable {
     this.#byText.set(list.text, list);
   }
 
-  /** A node has it no more; history is complete above `floor`. */
+  /**
+   * Decrements the ACL's reference count. The event history retains all events above
+   * `compactRevision`.
+   */
   release(list: AccessList, floor: Revision): void {
     if (list === OPEN_ACCESS || --list.holders > 0) return;
     this.#idle.add(list);
     if (this.#idle.size > this.#idleMax) this.#forget(floor);
   }
 
-  /** An event of this revision carries it. */
+  /** Records that an event at this revision refers to the ACL. */
   used(list: AccessList, revision: Revision): void {
     if (list !== OPEN_ACCESS) list.usedAt = revision;
   }
@@ -118,7 +134,10 @@ export function allows(
   return false;
 }
 
-/** The same of a list that no node needs to have any more. */
+/**
+ * Checks a permission against raw ACL entries that are not interned, such as the ACL of an old
+ * value.
+ */
 export function permits(
   acl: readonly AclEntry[],
   permission: number,
@@ -129,8 +148,8 @@ export function permits(
 }
 
 /**
- * The list for somebody who asks for it: READ or ADMIN on the node is needed, and digests of passwords, which
- * can be guessed from them, show only with ADMIN.
+ * Returns the ACL as a client may see it, or undefined if the client has neither READ nor ADMIN on
+ * the node. Password digests can be brute-forced, so they are redacted unless the client has ADMIN.
  */
 export function shownAcl(
   acl: readonly AclEntry[],
@@ -141,8 +160,8 @@ export function shownAcl(
 }
 
 /**
- * The list as it is kept: an entry of scheme auth stands for every identity of the sender but its
- * address, which others may have tomorrow.
+ * Returns the ACL to store. Each `auth` entry is expanded to all of the sender's identities except
+ * its IP address, which may later be reassigned to another client.
  */
 export function resolveAcl(
   acl: readonly AclEntry[],
@@ -164,7 +183,8 @@ export function resolveAcl(
 
 function ruleOf({ scheme, id, permissions }: AclEntry): Rule {
   if (scheme === 'world') return { permissions, whom: undefined };
-  // What cannot be a range is refused before it gets here; from a row it means nobody.
+  // Invalid IP ranges are rejected earlier. If a stored row contains one anyway, it matches no
+  // client.
   const range = scheme === 'ip' ? parseIpRange(id) : undefined;
   return { permissions, whom: range ?? `${scheme}:${id}` };
 }
@@ -177,7 +197,7 @@ function isMeant(whom: Rule['whom'], identities: readonly string[]): boolean {
 
 function isAddressIn(range: IpRange, identity: string): boolean {
   if (!identity.startsWith(IP_PREFIX)) return false;
-  // The zone of a link-local address is this machine's own name for a cable.
+  // Drop the zone id of a link-local address. It only names a local network interface.
   const [text = ''] = identity.slice(IP_PREFIX.length).split('%');
   const address = parseIp(text);
   return address !== undefined && isInRange(address, range);

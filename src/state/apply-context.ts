@@ -1,6 +1,7 @@
 /**
- * One entry being applied: its place, who asks, and what has happened so far. Every change of a node goes
- * through here, so that dirty rows, the journal of a transaction and events cannot be forgotten.
+ * The context for applying one log entry: its revision, its sender and the changes made so far.
+ * Every node mutation goes through this class, so that dirty tracking, the transaction undo log and
+ * events are always updated.
  */
 import { authorOf, type KnownAuthor, NO_AUTHOR } from '../codec/author.js';
 import { isBelowServices } from '../codec/instance.js';
@@ -39,7 +40,7 @@ import { type Ended, hasStood } from './value-history.js';
 
 export type EndCause = 'close' | 'expiry' | 'grace' | 'revoke' | 'denied';
 
-/** What an entry did to a session, for the member's own bookkeeping. */
+/** The effect of a log entry on a session, reported for the member's local bookkeeping. */
 export type SessionChange =
   | {
       readonly type: 'opened' | 'attached' | 'detached';
@@ -50,7 +51,7 @@ export type SessionChange =
       readonly type: 'ended';
       readonly session: SessionId;
       readonly cause: EndCause;
-      /** The session to which its instances have passed. */
+      /** The placeholder session that took over the ended session's instances. */
       readonly keeper?: SessionId | undefined;
     };
 
@@ -62,7 +63,7 @@ export interface NewNode {
   readonly ttlMs: number;
   readonly acl: readonly AclEntry[];
   readonly incarnation: Revision;
-  /** The tree has completed its name: there is one for each that waits, or is to be done. */
+  /** True if the node's name has a sequence suffix, as used for lock waiters and queue items. */
   readonly isNumbered?: boolean;
 }
 
@@ -80,21 +81,24 @@ export class Work {
   readonly revision: Revision;
   readonly term: Term;
   readonly time: number;
-  /** The envelope's session, when it has a live one. */
+  /** The envelope's session, if it is still alive. */
   session: SessionRecord | undefined = undefined;
   change: SessionChange | undefined = undefined;
-  /** Whose act this is, when it is an operator's. */
+  /** The actor and reason of this change, if it is an operator action. */
   hand: Author = NOBODY;
-  /** The grant that is missing, also when that is only reported. */
+  /**
+   * The grant that the sender lacks. It is also set in `report` mode, where the command is still
+   * applied.
+   */
   lack: string | undefined = undefined;
-  /** In the events so far. */
+  /** The total data size of the events emitted so far. */
   dataBytes = 0;
   #events: TreeEvent[] | undefined = undefined;
   #creates = 0;
-  /** In a transaction: what takes back each change so far. */
+  /** The undo log of the current transaction: one function per change made so far. */
   #undo: (() => void)[] | undefined = undefined;
   #leaving: Leaving[] | undefined = undefined;
-  /** Values that are worth keeping. */
+  /** Overwritten or deleted values to add to the value history. */
   #ended: Ended[] | undefined = undefined;
 
   constructor(
@@ -109,7 +113,7 @@ export class Work {
     this.time = entry.time;
   }
 
-  /** Of the namespace in which it is asked. */
+  /** The root of the namespace in which the command runs. */
   get root(): string {
     return rootOf(this.envelope.namespace);
   }
@@ -118,12 +122,12 @@ export class Work {
     return this.#events ?? NO_EVENTS;
   }
 
-  /** Registrations that it ended. */
+  /** The registrations that this entry has ended. */
   get left(): readonly Leaving[] | undefined {
     return this.#leaving;
   }
 
-  /** From here on changes can be taken back. */
+  /** Starts a transaction. Changes made from here on can be rolled back. */
   begin(): void {
     this.#undo = [];
   }
@@ -132,7 +136,7 @@ export class Work {
     this.#undo = undefined;
   }
 
-  /** The latest change first, so that all is as it was. */
+  /** Undoes the transaction's changes in reverse order. */
   rollBack(): void {
     for (const undo of this.#undo?.reverse() ?? []) undo();
     this.#undo = undefined;
@@ -149,7 +153,7 @@ export class Work {
     return this.envelope.hidesSuspects && this.state.hidden.includes(node) ? undefined : node;
   }
 
-  /** Refuses a write to a listed suspect: new data would erase its mark. */
+  /** Rejects a write to a listed suspect, because new data would erase its suspect marker. */
   suspectRefusal(node: NodeRecord): Refused | undefined {
     if (!this.state.hidden.includes(node)) return undefined;
     return refused('DENIED', `${node.path} timed out and is a suspect: register it again`);
@@ -166,24 +170,30 @@ export class Work {
     return this.state.rights.isAdmin(identities, node.path);
   }
 
-  /** By a list that a node at that path had. */
+  /** Checks a permission against an ACL that the node at this path used to have. */
   mayBy(acl: readonly AclEntry[], permission: number, path: string): boolean {
     const { identities } = this.envelope;
     return permits(acl, permission, identities) || this.state.rights.isAdmin(identities, path);
   }
 
-  /** Why a node's data may not grow by this much. */
+  /** Returns a rejection if growing a node's data by this many bytes would exceed a quota. */
   overQuota(path: string, bytes: number): Refused | undefined {
     if (this.state.quotas.size === 0) return undefined;
     return this.#overQuota([path], false, bytes);
   }
 
-  /** Why these nodes may not be made, each below the one before, with this much data in the last. */
+  /**
+   * Returns a rejection if creating these nodes would exceed a quota. Each path is a child of the
+   * previous one, and the last node holds `bytes` bytes.
+   */
   overQuotaBy(paths: readonly string[], bytes: number): Refused | undefined {
     return this.#overQuota(paths, true, bytes);
   }
 
-  /** Asked before the array that the above wants is made. */
+  /**
+   * Whether any quota exists. Callers check this first to avoid allocating the path array for
+   * `checkQuotaForCreate`.
+   */
   get hasQuotas(): boolean {
     return this.state.quotas.size > 0;
   }
@@ -197,7 +207,9 @@ export class Work {
     return refused('QUOTA_EXCEEDED', `${paths.at(-1)}: ${holds}, ${quota}`);
   }
 
-  /** After all of it was applied, and none taken back. */
+  /**
+   * Writes the departure records. Called after the whole entry has been applied without a rollback.
+   */
   rememberLeaving(): void {
     if (this.#leaving === undefined) return;
     for (const { node, owner, leave, data, facts } of lastOfEach(this.#leaving)) {
@@ -206,7 +218,10 @@ export class Work {
     }
   }
 
-  /** The same, for the past of values. A namespace that is gone has none. */
+  /**
+   * Adds the replaced values to the value history after the whole entry has been applied. Values of
+   * a removed namespace are dropped.
+   */
   rememberEnded(): void {
     if (this.#ended === undefined) return;
     const { nodes, past } = this.state;
@@ -214,7 +229,10 @@ export class Work {
     past.add(kept, this);
   }
 
-  /** Remembers an operator's act, which this entry is from now on. `about`: full where it is a path or the name of a service. */
+  /**
+   * Adds an audit log entry and marks this log entry as an operator action. If `target` is a path
+   * or a service name, it must include the namespace root.
+   */
   audit(action: AuditAction, about: string, { actor: said, reason }: Author): void {
     const { revision, time, envelope, root } = this;
     this.hand = { actor: said, reason };
@@ -260,7 +278,7 @@ export class Work {
     return stat;
   }
 
-  /** Of a namespace. As of the default one, nobody is told when it was made. */
+  /** Creates the root node of a namespace. As with the default root, no event is emitted. */
   createRoot(path: string): void {
     const { state, revision } = this;
     const root = new NodeRecord(path, OPEN_ACCESS, undefined);
@@ -285,7 +303,10 @@ export class Work {
     return stat;
   }
 
-  /** A new version is told like that of any change; nobody hears of a count. */
+  /**
+   * Advances a node's version and create count. A new version emits a change event like any write;
+   * a new create count emits none.
+   */
   raise(node: NodeRecord, { version, createCount }: Pick<Raise, 'version' | 'createCount'>) {
     this.#beforeChange(node);
     const { stat } = node;
@@ -301,7 +322,10 @@ export class Work {
     return stat;
   }
 
-  /** Data and events know nothing of it (ZooKeeper's rule). */
+  /**
+   * Replaces a node's ACL. As in ZooKeeper, this does not change the data version and emits no
+   * event.
+   */
   setAcl(node: NodeRecord, access: AccessList): NodeStat {
     this.#beforeChange(node);
     const { stat } = node;
@@ -311,7 +335,10 @@ export class Work {
     return stat;
   }
 
-  /** The node changes hands (or is claimed anew) and keeps its place. */
+  /**
+   * Gives an instance node to a new or repeated registration. The node keeps its position in the
+   * registration order.
+   */
   takeOver(node: NodeRecord, claim: Claim): NodeStat {
     if (node.owner !== claim.owner && isInstance(node)) {
       const hand = { actor: placeText(claim.place), reason: '' };
@@ -333,7 +360,7 @@ export class Work {
     return stat;
   }
 
-  /** The node passes to another session, and is still the same claim. */
+  /** Moves a node to another session without changing its incarnation. */
   pass(
     node: NodeRecord,
     { owner, data }: { readonly owner: SessionId; readonly data: Uint8Array },
@@ -372,31 +399,39 @@ export class Work {
     this.dataBytes += node.dataLength;
     const isHidden = this.state.hidden.includes(node);
     const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, place, override);
-    // Nearly always the only one, and kept for long: a list that grows takes room for sixteen more.
+    // Most entries emit a single event, and the array is retained for a long time. A literal avoids
+    // the sixteen spare slots that V8 allocates on `push`.
     if (this.#events === undefined) this.#events = [event];
     else this.#events.push(event);
   }
 
-  /** For ZooKeeper's clients, which do not see suspects, a child has come or gone. */
+  /**
+   * Updates the parent's stat as if a child was created or deleted, because ZooKeeper clients do
+   * not see suspects.
+   */
   #noteChildChange(parent: NodeRecord, change: 'created' | 'deleted'): void {
     this.#beforeChange(parent);
     const { stat } = parent;
-    // Their `cversion` is derived from this count, and must not decrease.
+    // ZooKeeper's `cversion` is derived from this count and must not decrease.
     if (change === 'created') stat.createCount++;
     stat.childrenRevision = this.revision;
     this.state.rewrite(parent, stat);
   }
 
   /**
-   * The sender's own identities. Undefined if a member sends the entry with its own permissions: a
-   * session never inherits those, or revoking its user's would no longer end it.
+   * The sender's own identities. Undefined if a member sends the entry with its own permissions. A
+   * session never inherits those, because revoking its user's permissions would then no longer end
+   * it.
    */
   get userIdentities(): readonly string[] | undefined {
     const { identities } = this.envelope;
     return identities.includes(MEMBER_ITSELF) ? undefined : identities;
   }
 
-  /** Records whose permissions the session's nodes depend on (`revocation.ts`). */
+  /**
+   * Records on the session the identities whose permissions its nodes depend on
+   * (`state/rbac/revocation.ts`).
+   */
   #noteOwner(): void {
     const { session, userIdentities: identities } = this;
     if (session === undefined || identities === undefined) return;
@@ -425,8 +460,9 @@ export class Work {
   }
 
   /**
-   * The node's data are about to go: they are kept when they stood for long, or when somebody else wrote them. `next`: what takes
-   * their place; undefined: the node goes. Answers who writes that, as its row has it.
+   * Called before a node's data is overwritten or deleted. The old value is added to the value
+   * history if it was current for a long time or was written by a different actor. `newData` is
+   * undefined if the node is being deleted. Returns the encoded author of the new value.
    */
   #end(
     node: NodeRecord,
@@ -454,19 +490,26 @@ export class Work {
 }
 
 /**
- * Whether somebody may ask what it was: not of what comes and goes by itself or with a session, nor of instances and the settings
- * of services, of which there are departures and acts.
+ * Returns whether a node gets a value history. Ephemeral, TTL and sequential nodes are transient
+ * and do not. Neither do instances and service settings, which have departure records and audit
+ * entries instead.
  */
 function hasPast({ kind, isNumbered, path }: NewNode): boolean {
   return (kind === 'persistent' || kind === 'container') && !isNumbered && !isBelowServices(path);
 }
 
-/** Nothing is not missed, and what is written again is still there. */
+/**
+ * Returns whether a write discards data. Empty data and data that is rewritten unchanged do not
+ * count.
+ */
 function isLost(data: Uint8Array, next: Uint8Array | undefined): boolean {
   return data.length > 0 && (next === undefined || !isSameData(data, next));
 }
 
-/** Clients of ZooKeeper know 32 bits of it: one that went on could never be compared by them, nor set again. */
+/**
+ * Increments a version and wraps it to 0 at the 32-bit limit. ZooKeeper clients could neither
+ * compare nor set a larger version.
+ */
 function nextVersion(version: number): number {
   return version >= NODE_VERSION_MAX ? 0 : version + 1;
 }
@@ -483,7 +526,10 @@ export const DONE: Done = { type: 'done' };
 
 export const NO_INCARNATION = asRevision(NO_INDEX);
 
-/** Not made within the changes, which would cost more each time then. Only nodes change in transactions. */
+/**
+ * Creates the undo function for a node creation. Undo closures are created outside the mutating
+ * methods, where they would slow down every call. Only nodes change in transactions.
+ */
 function undoCreated(state: TreeState, node: NodeRecord): () => void {
   return () => {
     state.tracker.removed(node);

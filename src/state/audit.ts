@@ -1,9 +1,11 @@
 /**
- * Operators' acts, replicated: the last of them. At most one a revision. When it is full, the oldest act of whoever has most there
- * goes, so that nobody can wipe the traces of others, or his own, by doing something harmless very often. Acts about access and membership
- * have places of their own.
+ * The replicated audit log of recent operator actions, with at most one entry per revision. When it
+ * is full, the oldest entry of the actor with the most entries is evicted, so that an actor cannot
+ * flush out anyone's entries, including its own, by repeating a harmless action. Access and
+ * membership changes have reserved capacity.
  *
- * Invariant: what goes follows from the rows alone, for a member that has loaded them must choose as all others do.
+ * Invariant: eviction depends only on the stored rows, because a member that loaded them from a
+ * checkpoint must evict the same entries as all other members.
  */
 
 import type { AuditRow } from '../codec/row.js';
@@ -21,24 +23,24 @@ type AuditRecord = KeptRow<AuditRow>;
 export interface AuditRequest {
   readonly before: Revision;
   readonly limit: number;
-  /** The others are passed over. */
+  /** Filter for the entries to return. Entries for which it returns false are skipped. */
   readonly isShown?: (entry: AuditEntry) => boolean;
 }
 
-/** To whom acts are counted. */
+/** The number of audit entries charged to one quota key. */
 interface Holder {
   count: number;
 }
 
 interface Signer {
   readonly holder: Holder;
-  /** The oldest first. */
+  /** The actor's audit entries, oldest first. */
   readonly acts: AuditRecord[];
 }
 
 /**
- * Some of the acts, by who did them. All of a namespace other than the default one are counted together: its admin makes himself as
- * many names as he likes.
+ * A partition of the audit log, grouped by actor. All actors of a non-default namespace share one
+ * count, because its admin can create any number of identities.
  */
 class Share {
   readonly #signers = new Map<string, Signer>();
@@ -54,7 +56,10 @@ class Share {
     this.size++;
   }
 
-  /** The oldest of whoever has most. Of several who have as many, the oldest of all theirs. */
+  /**
+   * Removes and returns the oldest entry of the actor with the most entries. On a tie, the oldest
+   * of their entries is evicted.
+   */
   takeSurplus(): AuditRecord {
     let most: Signer = { holder: { count: 0 }, acts: [] };
     for (const signer of this.#signers.values()) if (hasMore(signer, most)) most = signer;
@@ -78,7 +83,10 @@ function hasMore({ holder, acts }: Signer, other: Signer): boolean {
   return more > 0 || (more === 0 && acts[0]!.row.revision < other.acts[0]!.row.revision);
 }
 
-/** The same somebody is another one in each namespace. */
+/**
+ * Returns the key that identifies an entry's actor. The same identity counts as a different actor
+ * in each namespace.
+ */
 function signerIn({ row: { subject, actor } }: AuditRecord): string {
   return fullName(rootAbove(subject), signerOf(actor));
 }
@@ -89,7 +97,7 @@ function holderOf(record: AuditRecord): string {
 }
 
 export class AuditLog {
-  /** Oldest first. Those that are gone are among them until they are half of it. */
+  /** All records, oldest first. Evicted records stay in the array until they make up half of it. */
   #records: AuditRecord[] = [];
   readonly #grave = new Share();
   readonly #others = new Share();
@@ -115,7 +123,7 @@ export class AuditLog {
     if (this.#records.length >= 2 * this.size) this.#records = this.#records.filter(isThere);
   }
 
-  /** Rows come in the order of their revisions. */
+  /** Adds a stored row. Rows must be loaded in revision order. */
   load(row: AuditRow): TrackedRow {
     const record = new KeptRow(`a${row.revision}`, row);
     this.#records.push(record);
@@ -123,7 +131,10 @@ export class AuditLog {
     return record;
   }
 
-  /** Those before a revision, newest first; before 0 stands for all. */
+  /**
+   * Returns the entries before a revision, newest first. A `before` of 0 starts at the newest
+   * entry.
+   */
   page({ before, limit, isShown }: AuditRequest) {
     const entries: AuditEntry[] = [];
     const isBefore = ({ row }: AuditRecord) => before === 0 || row.revision < before;

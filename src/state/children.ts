@@ -1,7 +1,7 @@
 /**
- * The children of one node in the order of their names: sorted chunks of bounded size, so that inserting,
- * removing and paging stay cheap from one child to millions. Siblings share their parent's path, so whole
- * paths compare as names do.
+ * The children of one node, sorted by name. They are stored in sorted chunks of bounded size, so
+ * that inserting, removing and paging stay cheap from one child to millions. Siblings share their
+ * parent's path, so comparing full paths is the same as comparing names.
  */
 import { assert } from '../lib/assert.js';
 import { byCreation, type NameList, type NamePart } from '../model/node.js';
@@ -12,22 +12,28 @@ export interface ListedChild {
   readonly ordinal: number;
 }
 
-/** Moving half a chunk is a short memmove; a million children are some thousand chunks. */
+/**
+ * Maximum number of children per chunk. Shifting half a chunk is a short memmove, and a million
+ * children need only a few thousand chunks.
+ */
 const CHUNK_MAX = 512;
-/** Two neighbours this small become one. */
+/** Two adjacent chunks are merged if their combined size is at most this. */
 const CHUNK_MERGED_MAX = CHUNK_MAX / 2;
 
-/** Chunks that lists of names hold: they are not changed any more, but copied. */
+/** The chunks that a `NameList` refers to. Such chunks are copy-on-write. */
 const named = new WeakMap<readonly ListedChild[], ChildNames>();
 
 export class ChildList<Child extends ListedChild> {
   readonly #chunks: Child[][] = [];
   #size = 0;
-  /** In order of creation, made when asked for; dropped when it would have to be mended. */
+  /**
+   * Lazily built cache of the children in creation order. It is discarded when a change cannot
+   * simply be appended.
+   */
   #byCreation: Child[] | undefined;
-  /** Of all names. */
+  /** The total length of all child names. */
   #characters = 0;
-  /** Made when asked for, dropped at the next change. */
+  /** Lazily built cache of the name list, discarded on the next change. */
   #names: NameList | undefined;
 
   get size(): number {
@@ -64,21 +70,27 @@ export class ChildList<Child extends ListedChild> {
     if (chunk.length < CHUNK_MERGED_MAX / 2) this.#merge(at);
   }
 
-  /** Children in order of name, from the first at or behind `path`. Valid until the next change. */
+  /**
+   * Returns a cursor over the children in name order, starting at the first one at or after `path`.
+   * It is valid until the next change.
+   */
   cursor(path = ''): ChildCursor<Child> {
     const at = this.#chunkFor(path);
     const position = lowerBound(this.#chunks[at] ?? [], path);
     return new ChildCursor(this.#chunks, at, position);
   }
 
-  /** All of them, in order of name. */
+  /** Appends all children to `list` in name order. */
   appendTo(list: Child[]): void {
     for (const chunk of this.#chunks) {
       for (const child of chunk) list.push(child);
     }
   }
 
-  /** The same until the next change, and never changed itself: an answer may hold it. */
+  /**
+   * Returns an immutable snapshot of the child names, which a response may retain. The same object
+   * is returned until the next change.
+   */
   names(): NameList {
     this.#names ??= {
       size: this.#size,
@@ -88,17 +100,21 @@ export class ChildList<Child extends ListedChild> {
     return this.#names;
   }
 
-  /** In the order of joining. Not to be changed, and valid until the next change. */
+  /**
+   * Returns the children in creation order. The array must not be modified and is valid until the
+   * next change.
+   */
   byCreation(): readonly Child[] {
     this.#byCreation ??= this.#chunks.flat().sort(byCreation);
     return this.#byCreation;
   }
 
-  /** The last chunk that starts at or before `path`, else the first. */
+  /** Returns the index of the last chunk that starts at or before `path`, or 0 if there is none. */
   #chunkFor(path: string): number {
     let low = 0;
     let high = this.#chunks.length - 1;
-    // Where names that count up go, and all of a state that is loaded.
+    // Fast path for the last chunk, which receives sequential names and all nodes loaded from a
+    // checkpoint.
     if (high > 0 && this.#chunks[high]![0]!.path <= path) return high;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
@@ -116,7 +132,10 @@ export class ChildList<Child extends ListedChild> {
     return copy;
   }
 
-  /** Appending keeps chunks full (names that count up); anything else halves them. */
+  /**
+   * Splits an oversized chunk. An append, as with sequential names, leaves the old chunk full; any
+   * other insert splits it in half.
+   */
   #split(at: number, position: number): void {
     const chunk = this.#chunks[at]!;
     const isAppend = at === this.#chunks.length - 1 && position === chunk.length - 1;
@@ -191,12 +210,12 @@ function lowerBound(chunk: readonly ListedChild[], path: string): number {
 }
 
 /**
- * Names of a few hundred children that stand side by side, as they are now: the list they are taken from is never
- * changed.
+ * An immutable view of the names in one chunk of a few hundred children. The underlying array is
+ * never modified.
  */
 class ChildNames implements NamePart {
   readonly #children: readonly { readonly path: string }[];
-  /** Where names begin in the paths. */
+  /** The offset at which the name starts in each child's path. */
   readonly #start: number;
 
   constructor(children: readonly { readonly path: string }[]) {

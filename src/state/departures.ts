@@ -1,8 +1,8 @@
 /**
- * Registrations that ended, for the question why one vanished: replicated, the last of every service and
- * a bounded number in all, oldest dropped first. They outlive the service's node. The address stands in
- * the instance's JSON, which is read only when somebody asks or the row is hashed: of a mass expiry most
- * are dropped before that.
+ * Replicated records of ended registrations, which explain why an instance disappeared. The table
+ * retains the latest records of each service up to a total limit, and drops the oldest first.
+ * Records outlive the service's node. The address is parsed from the instance's JSON only when the
+ * record is read or hashed, because most records of a mass expiry are dropped before that.
  */
 
 import { decodePlace } from '../codec/instance.js';
@@ -25,10 +25,13 @@ import type { NodeRecord } from './nodes.js';
 import type { Rights } from './rbac/policy.js';
 import type { SessionRecord } from './sessions.js';
 
-/** JSON of an instance that is read for its address: a fraction of a millisecond. */
+/**
+ * Maximum size of instance JSON that is parsed for its address, which takes a fraction of a
+ * millisecond.
+ */
 const PLACE_DATA_BYTES_MAX = 64 * 1024;
 
-/** All but what the instance's JSON says. */
+/** A departure without the address and port, which come from the instance's JSON. */
 export type DepartureFacts = Omit<Departure, 'address' | 'port'>;
 
 export interface Endpoint {
@@ -52,7 +55,9 @@ class DepartureRecord extends PlainRow {
     this.#place = place;
   }
 
-  /** Address and port are read from the instance's JSON when they are asked for. */
+  /**
+   * Returns the full departure, parsing the address and port from the instance's JSON on first use.
+   */
   departure(): Departure {
     const { address, port } = this.#resolve();
     return { ...this.facts, address, port };
@@ -73,7 +78,10 @@ export type RecordedDeparture = Pick<DepartureRecord, 'facts' | 'departure'>;
 
 export class DepartureTable {
   readonly #byService = new Map<string, DepartureRecord[]>();
-  /** In order of leaving, with the dropped among them; cut when most of it is. */
+  /**
+   * All records in departure order, including dropped ones. The array is compacted when most of its
+   * records have been dropped.
+   */
   #order: DepartureRecord[] = [];
   #head = 0;
   #size = 0;
@@ -91,19 +99,19 @@ export class DepartureTable {
     for (const list of this.#byService.values()) yield* list;
   }
 
-  /** How many each service has. */
+  /** Yields the number of departure records of each service. */
   *counts(): Iterable<number> {
     for (const list of this.#byService.values()) yield list.length;
   }
 
-  /** Oldest first; of one id, or of all. */
+  /** Returns a service's departures, oldest first, optionally only those of one instance id. */
   of(service: string, id?: string): Departure[] {
     const list = this.#byService.get(service) ?? [];
     const wanted = id === undefined ? list : list.filter(({ facts }) => facts.id === id);
     return wanted.map((record) => record.departure());
   }
 
-  /** Of all services after a revision, in the order of leaving. */
+  /** Yields the departures of all services after a revision, in departure order. */
   *since(revision: Revision): Iterable<RecordedDeparture> {
     for (const record of this.#order)
       if (!record.isRemoved && record.facts.revision > revision) yield record;
@@ -121,7 +129,7 @@ export class DepartureTable {
     if (this.#order.length > 2 * this.#size + 64) this.#compact();
   }
 
-  /** Rows come in the order of leaving. */
+  /** Adds a stored row. Rows must be loaded in departure order. */
   load(row: DepartureRow): TrackedRow {
     const { table: _, ordinal, address, port, ...facts } = row;
     const record = new DepartureRecord(facts, ordinal, { address, port });
@@ -147,7 +155,7 @@ export class DepartureTable {
     this.#size--;
   }
 
-  /** The oldest of all is the oldest of its service. */
+  /** Drops the oldest record overall, which is also the first in its service's list. */
   #dropOldest(): void {
     while (this.#order[this.#head]!.isRemoved) this.#head++;
     const record = this.#order[this.#head++]!;
@@ -164,18 +172,24 @@ export class DepartureTable {
   }
 }
 
-/** What is larger than any registration may be somebody's own data, and is not read. */
+/**
+ * Parses the address and port from instance data. Data larger than any real registration is
+ * probably application data and is not parsed.
+ */
 function placeIn(data: Uint8Array): Endpoint {
   const place = data.length > PLACE_DATA_BYTES_MAX ? undefined : decodePlace(data);
   return place === undefined || place.address.length > TEXT_BYTES_MAX ? NOWHERE : place;
 }
 
-/** host:port, an IPv6 literal in brackets. */
+/** Formats an endpoint as host:port, with an IPv6 address in brackets. */
 export function placeText({ address, port }: Endpoint): string {
   return formatHostPort(address, port);
 }
 
-/** Of a takeover the place stays on the roll; only the registration ended. */
+/**
+ * Maps the cause of a change to a departure reason. After a takeover the id stays in the catalog,
+ * and only the old registration has ended.
+ */
 export const DEPARTURE_REASONS: Readonly<Record<Cause, DepartureReason>> = {
   ...LEAVE_REASONS,
   takeover: 'replaced',
@@ -194,11 +208,17 @@ export interface Leaving {
   readonly owner: SessionRecord | undefined;
   readonly leave: Leave;
   readonly data: Uint8Array;
-  /** Of a claim that changed hands: the node has forgotten them. */
+  /**
+   * Details captured in advance for a takeover, because the new registration overwrites them in the
+   * node.
+   */
   readonly facts: DepartureFacts | undefined;
 }
 
-/** No more of each service than is kept: of a mass expiry most need not be looked at. */
+/**
+ * Keeps only as many departures per service as the table retains, so that most of a mass expiry
+ * needs no processing.
+ */
 export function lastOfEach(leaving: readonly Leaving[]): readonly Leaving[] {
   if (leaving.length <= DEPARTURES_PER_SERVICE_MAX) return leaving;
   const counts = new Map<NodeRecord | undefined, number>();
@@ -212,10 +232,16 @@ export function lastOfEach(leaving: readonly Leaving[]): readonly Leaving[] {
   return kept.reverse();
 }
 
-/** How a session ends once its client is rejected. A member closes those bound to a stream. */
+/**
+ * The ways in which a session can end after its client's credential is rejected. A member closes
+ * the sessions that are bound to a stream.
+ */
 const ENDS_OF_REJECTED: readonly DepartureReason[] = ['closed', 'disconnected', 'expired'];
 
-/** Records the expiry of the owner's token as the cause. A suspect had timed out before that. */
+/**
+ * Records token expiry as the cause of a departure if the owner's token has expired. Suspects are
+ * excluded, because they timed out earlier.
+ */
 export function withTokenExpiry(
   facts: DepartureFacts,
   owner: SessionRecord | undefined,

@@ -1,6 +1,6 @@
 /**
- * The rows of the state, as they change: which of them the next checkpoint must write, and the digest of all.
- * `Tracker` owns what the records carry for that.
+ * Dirty tracking for state rows: which rows the next checkpoint must write, and the incremental
+ * digest of all rows. `DirtyTracker` owns the bookkeeping fields on each record.
  */
 import { ByteWriter } from '../codec/byte-buffer.js';
 import { type Row, type StateRow, writeRowKey, writeRowValue } from '../codec/row.js';
@@ -8,7 +8,7 @@ import { assert } from '../lib/assert.js';
 import type { Revision } from '../model/ids.js';
 import { CHECKPOINT_SLICE_BYTES_MAX } from '../model/limits.js';
 
-/** Hashes the key and the value of a row, as they are stored, into two independent 32-bit lanes. */
+/** Hashes the encoded key and value of a row into two independent 32-bit lanes. */
 export class RowHasher {
   high = 0;
   low = 0;
@@ -23,7 +23,7 @@ export class RowHasher {
     this.hashParts(bytes.subarray(0, keyLength), bytes.subarray(keyLength));
   }
 
-  /** The hash of a row in its stored form. */
+  /** Hashes a row that is already encoded. */
   hashParts(key: Uint8Array, value: Uint8Array): void {
     this.high = 0x2545_f491;
     this.low = 0x9e37_79b9;
@@ -37,7 +37,10 @@ export class RowHasher {
     this.hashParts(bytes, bytes.subarray(0, 0));
   }
 
-  /** Four bytes a step, the rest one by one, the length last. */
+  /**
+   * Mixes the bytes into both lanes: four at a time, then the remainder one by one, then the
+   * length.
+   */
   #absorb(bytes: Uint8Array): void {
     let { high, low } = this;
     const whole = bytes.length & ~3;
@@ -65,30 +68,37 @@ function finalMix(lane: number): number {
 }
 
 export abstract class TrackedRow {
-  /** Unique over all tables: a node's path, or a letter and the id. */
+  /**
+   * A key that is unique across all tables: a node's path, or a table letter followed by the id.
+   */
   abstract readonly rowKey: string;
-  /** The set of dirty rows that this row last entered; 0 for none. */
+  /** The generation of the dirty set that this row last joined, or 0 for none. */
   dirtyGeneration = 0;
-  /** The generation in which the row was made, when the next checkpoint need not remove its key; else 0. */
+  /**
+   * The generation in which the row was created, if no checkpoint contains its key. Otherwise 0.
+   */
   freshGeneration = 0;
   isRemoved = false;
-  /** Changed since its hash was last counted. */
+  /** True if the row has changed since its hash was last added to the digest. */
   isUnhashed = false;
-  /** What the digest's sum holds of this row, as signed 32-bit numbers: those need no memory of their own. */
+  /**
+   * This row's current contribution to the digest sum. It is stored as signed 32-bit numbers, which
+   * V8 does not heap-allocate.
+   */
   hashHigh = 0;
   hashLow = 0;
 
-  /** Both as a checkpoint has them. */
+  /** Writes the row's key in checkpoint format. `writeValue` does the same for the value. */
   abstract writeKey(writer: ByteWriter): void;
   abstract writeValue(writer: ByteWriter): void;
 
-  /** Leaves the row's hash in the hasher's lanes. */
+  /** Computes the row's hash and leaves it in the hasher's `high` and `low` lanes. */
   hashInto(hasher: RowHasher): void {
     hasher.hashRow(this);
   }
 }
 
-/** A row that is encoded when it is needed. */
+/** A tracked row that is encoded on demand from its `StateRow` form. */
 export abstract class PlainRow extends TrackedRow {
   abstract asRow(): StateRow;
 
@@ -101,7 +111,7 @@ export abstract class PlainRow extends TrackedRow {
   }
 }
 
-/** One that is kept as it is written. */
+/** A tracked row that simply stores its `StateRow` object. */
 export class KeptRow<Row extends StateRow> extends PlainRow {
   readonly rowKey: string;
   row: Row;
@@ -117,14 +127,17 @@ export class KeptRow<Row extends StateRow> extends PlainRow {
   }
 }
 
-/** Rises with every change of how rows are written or hashed, so that members of two versions do not accuse each other. */
+/**
+ * The digest format version. Increment it whenever row encoding or hashing changes, so that members
+ * of different versions do not report false mismatches.
+ */
 export const DIGEST_FORMAT = 1;
 
 /**
- * The digest of the whole state: the sum of the hashes of all rows, so that it does not depend on the
- * order of changes and follows each change at the price of the changed rows. It tells whether two members
- * (or a member and its checkpoint) hold equal state; it is no defence against forgery. Changed rows wait until
- * `settle`, so that a hot row is hashed once for many changes.
+ * An incremental digest of the whole state: the sum of all row hashes. It is independent of the
+ * order of changes, and an update costs only the changed rows. It shows whether two members, or a
+ * member and its checkpoint, hold the same state, but does not protect against forgery. Changed
+ * rows are rehashed only in `flush`, so a hot row is hashed once for many changes.
  */
 export class Digest {
   #high = 0;
@@ -142,19 +155,22 @@ export class Digest {
     this.#pending.push(row);
   }
 
-  /** Counts a row that was just loaded, from its stored form. */
+  /** Adds a newly loaded row to the digest, using its encoded form. */
   include(row: TrackedRow, key: Uint8Array, value: Uint8Array): void {
     this.#hasher.hashParts(key, value);
     this.#replace(row);
   }
 
-  /** Counts a row and leaves it as it is: for a sum made from nothing. */
+  /**
+   * Adds a row's hash to the sum without modifying the row. Used to recompute a digest from
+   * scratch.
+   */
   recount(row: TrackedRow): void {
     row.hashInto(this.#hasher);
     this.#sum();
   }
 
-  /** The same of one that is only known in its stored form. */
+  /** Adds the hash of an encoded row to the sum. Used to recompute a digest from scratch. */
   add(key: Uint8Array, value: Uint8Array): void {
     this.#hasher.hashParts(key, value);
     this.#sum();
@@ -171,7 +187,7 @@ export class Digest {
     }
   }
 
-  /** 16 hex digits. */
+  /** Returns the up-to-date digest as 16 hex digits. */
   text(): string {
     this.settle();
     return hex32(this.#high) + hex32(this.#low);
@@ -200,7 +216,10 @@ export class Digest {
   }
 }
 
-/** Of a state in which a part changed, by the digests of that part: all are sums. */
+/**
+ * Computes the state digest after part of the state changed, from that part's digests before and
+ * after. This works because digests are sums.
+ */
 export function digestWithPart(
   whole: string,
   { before, after }: { readonly before: string; readonly after: string },
@@ -214,18 +233,21 @@ export function digestWithPart(
   return lane(0) + lane(8);
 }
 
-/** Eight hex digits. */
+/** Formats a 32-bit value as eight hex digits. */
 export function hex32(value: number): string {
   return value.toString(16).padStart(8, '0');
 }
 
-/** The rows that changed up to `revision`, as they were then. */
+/** A frozen set of the rows that changed up to `revision`, with their contents at that revision. */
 export class DirtyRows {
   readonly revision: Revision;
-  /** Of the whole state at `revision`. */
+  /** The digest of the whole state at `revision`. */
   readonly digest: string;
   readonly generation: number;
-  /** Those count whose generation is this one: others are encoded, or were superseded. */
+  /**
+   * The rows of this set. Only those whose dirty generation matches are pending; the others are
+   * already encoded or were superseded.
+   */
   #rows: readonly TrackedRow[];
   #position = 0;
   readonly #encoded = new RowSliceWriter();
@@ -245,7 +267,10 @@ export class DirtyRows {
     return this.#position === this.#rows.length && this.#encoded.count === 0;
   }
 
-  /** The next slice: at most about `rowsMax` rows and a bounded number of bytes; undefined when drained. */
+  /**
+   * Returns the next slice, with about `rowsMax` rows at most and a bounded size. Returns undefined
+   * when the set is drained.
+   */
   next(rowsMax: number): DirtySlice | undefined {
     while (this.#position < this.#rows.length) {
       if (this.#encoded.count >= rowsMax) break;
@@ -256,13 +281,16 @@ export class DirtyRows {
     return this.#encoded.count === 0 ? undefined : this.#encoded.take();
   }
 
-  /** The tracker keeps this set until the next one, which in a quiet cluster may never come. */
+  /**
+   * Releases the row references. The tracker holds this set until the next checkpoint, which may
+   * never come in a quiet cluster.
+   */
   #letGo(): void {
     this.#rows = [];
     this.#position = 0;
   }
 
-  /** Encodes a row as it stands, unless that was done. */
+  /** Encodes the row's current contents, unless it has already been encoded for this set. */
   keep(row: TrackedRow): void {
     if (row.dirtyGeneration !== this.generation) return;
     row.dirtyGeneration = 0;
@@ -271,25 +299,29 @@ export class DirtyRows {
   }
 }
 
-/** Rows hashed in one go: a few milliseconds at most. */
+/** Maximum number of rows to hash in one batch, which takes a few milliseconds at most. */
 const UNHASHED_ROWS_MAX = 512;
 const UNHASHED_BYTES_MAX = 1024 * 1024;
 
-/** So many may be held for nothing. */
+/** The dirty list is not compacted until it holds at least this many rows. */
 const UNMARKED_ROWS_MIN = 1024;
 
 /**
- * Told of every change of a row, before it happens. `takeDirty` freezes what has changed; those rows are then
- * encoded in slices while entries go on being applied: a frozen row that is about to change is encoded first.
- * Invariant: at most one frozen set is not yet drained.
+ * Tracks changed rows for checkpoints, and must be notified before every change to a row.
+ * `takeDirty` freezes the changed rows, which are then encoded in slices while entries continue to
+ * be applied. A frozen row that is about to change is encoded first (copy-on-write). Invariant: at
+ * most one frozen set is not yet drained.
  */
 export class Tracker {
   readonly digest = new Digest();
   #generation = 1;
-  /** Those count whose generation is the present one, each once: most never need to be found by key. */
+  /**
+   * The dirty rows. Only those of the current generation count, once each. An array suffices,
+   * because most rows are never looked up by key.
+   */
   #dirty: TrackedRow[] = [];
   #dirtyCount = 0;
-  /** Of the dirty, by key: removed rows that the store holds. */
+  /** The dirty rows that were removed but still exist in the store, by key. */
   #removed = new Map<string, TrackedRow>();
   #frozen: DirtyRows | undefined;
   #unhashedBytes = 0;
@@ -298,22 +330,26 @@ export class Tracker {
     return this.#dirtyCount;
   }
 
-  /** Before a row changes. */
+  /** Marks a row as dirty. Call it before the row changes. */
   touch(row: TrackedRow): void {
     if (row.dirtyGeneration !== this.#generation) this.#mark(row);
     if (!row.isUnhashed) this.digest.note(row);
   }
 
   /**
-   * A row that is new in its table. The store may hold its key only when a row that it held was removed
-   * since the last frozen set; one removed before that is removed from the store by that set.
+   * Marks a newly created row as dirty. The store can hold its key only if a stored row with that
+   * key was removed since the last frozen set; an earlier removal is applied to the store by that
+   * set.
    */
   created(row: TrackedRow): void {
     if (!this.#supersede(row.rowKey)) row.freshGeneration = this.#generation;
     this.touch(row);
   }
 
-  /** Before a row leaves its table. A row that no checkpoint knows leaves no trace. */
+  /**
+   * Marks a row as removed. Call it before the row leaves its table. A row that no checkpoint
+   * contains needs no delete.
+   */
   removed(row: TrackedRow): void {
     this.touch(row);
     row.isRemoved = true;
@@ -321,7 +357,7 @@ export class Tracker {
     else this.#removed.set(row.rowKey, row);
   }
 
-  /** A removal is undone within the same entry. */
+  /** Undoes the removal of a row within the same log entry. */
   revived(row: TrackedRow): void {
     row.isRemoved = false;
     this.#supersede(row.rowKey);
@@ -329,12 +365,15 @@ export class Tracker {
     this.digest.note(row);
   }
 
-  /** Large rows are hashed sooner. */
+  /** Accounts for the size of changed data, so that large rows are hashed sooner. */
   weigh(bytes: number): void {
     this.#unhashedBytes += bytes;
   }
 
-  /** After an entry: keeps the work that `digest` leaves bounded. */
+  /**
+   * Called after each entry. Hashes the pending rows once there are enough, so that computing the
+   * digest never has much work left.
+   */
   settle(): void {
     const full =
       this.digest.pendingCount >= UNHASHED_ROWS_MAX || this.#unhashedBytes >= UNHASHED_BYTES_MAX;
@@ -362,7 +401,10 @@ export class Tracker {
     this.#dirtyCount++;
   }
 
-  /** Rows that come and go between two checkpoints must not be held until the next. */
+  /**
+   * Removes a row from the dirty set, so that rows created and deleted between two checkpoints are
+   * not retained until the next one.
+   */
   #unmark(row: TrackedRow): void {
     row.dirtyGeneration = 0;
     this.#dirtyCount--;
@@ -370,7 +412,10 @@ export class Tracker {
     this.#dirty = this.#dirty.filter((one) => one.dirtyGeneration === this.#generation);
   }
 
-  /** Whether a removed row had that key: what is there now is written in place of its removal. */
+  /**
+   * Cancels the pending delete of a removed row with this key, because the new row overwrites it.
+   * Returns whether there was one.
+   */
   #supersede(key: string): boolean {
     const row = this.#removed.size === 0 ? undefined : this.#removed.get(key);
     if (row === undefined) return false;
@@ -380,25 +425,31 @@ export class Tracker {
   }
 }
 
-/** Rows to write and keys to remove, in any order: no key comes twice in one frozen set. */
+/**
+ * Rows to write and keys to delete. Order does not matter, because no key appears twice in one
+ * frozen set.
+ */
 interface DirtySlice {
   readonly puts: readonly Row[];
   readonly deletes: readonly Uint8Array[];
 }
 
-/** Enough for a few dozen rows; the first slice grows. */
+/** Initial buffer size of a slice, enough for a few dozen rows. The buffer grows as needed. */
 const SLICE_BYTES = 4096;
 
 /**
- * Rows encoded side by side in one buffer: a buffer of its own would cost each row several times its size, and a
- * checkpoint has many.
+ * Encodes many rows into one contiguous buffer. A separate buffer would cost each row several times
+ * its size, and a checkpoint has many rows.
  */
 class RowSliceWriter {
   #writer = new ByteWriter(SLICE_BYTES);
-  /** Where the key and the value of each put end, and the key of each delete. */
+  /**
+   * The end offsets of the key and value of each put. `#deleteEnds` holds the end offset of each
+   * deleted key.
+   */
   #putEnds: number[] = [];
   #deleteEnds: number[] = [];
-  /** Keys of deletes stand apart, so that both lists are without gaps. */
+  /** A separate buffer for deleted keys, so that both buffers are contiguous. */
   #deleted = new ByteWriter(0);
 
   get count(): number {
@@ -421,13 +472,14 @@ class RowSliceWriter {
     this.#deleteEnds.push(this.#deleted.length);
   }
 
-  /** What came since the last call; its bytes are the holder's to keep. */
+  /** Returns the rows encoded since the last call. The caller may retain the bytes. */
   take(): DirtySlice {
     const parts = cut(this.#writer.finish(), this.#putEnds);
     const puts: Row[] = [];
     for (let i = 0; i < parts.length; i += 2) puts.push({ key: parts[i]!, value: parts[i + 1]! });
     const deletes = cut(this.#deleted.finish(), this.#deleteEnds);
-    // The next slice is likely as large, and growing there would cost more than writing.
+    // Presize the next buffer. The next slice is probably as large, and growing a buffer costs more
+    // than writing it.
     this.#writer = new ByteWriter(this.#writer.length);
     this.#deleted = new ByteWriter(0);
     this.#putEnds = [];

@@ -1,7 +1,7 @@
 /**
- * The events of the recent past, for watches that resume or lag: bounded by count and bytes. It is not
- * replicated: after a start it begins anew at the revision that was loaded.
- * Invariant: every event above `floor` is held.
+ * The event history: recent events for watches that resume or lag behind, bounded by count and
+ * bytes. It is not replicated, and after a restart it begins at the loaded revision. Invariant:
+ * every event above `compactRevision` is retained.
  */
 import type { EventBatch, TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
@@ -13,15 +13,24 @@ export interface HistoryOptions {
   readonly historyBytesMax?: number;
 }
 
-/** One piece of history; ask again after `through` while it is below the tree's revision. */
+/**
+ * One page of the event history. While `through` is below the tree's revision, request the next
+ * page after it.
+ */
 export interface HistoryPage {
-  /** Whole batches as they were made where all events match, else cut to those that do. */
+  /**
+   * The matching batches. A batch whose events all match is the original object; other batches are
+   * filtered copies.
+   */
   readonly batches: readonly EventBatch[];
-  /** Everything that matches up to here is in this page or an earlier one. */
+  /** All matching events up to this revision are in this page or an earlier one. */
   readonly through: Revision;
 }
 
-/** What an event takes besides its path and data: its place among the others, and the rest of its row. */
+/**
+ * The memory that an event uses besides its path and data: its slot in the ring and the rest of its
+ * row.
+ */
 const EVENT_BYTES = 120;
 
 export class History {
@@ -49,7 +58,10 @@ export class History {
     return this.#bytes;
   }
 
-  /** With how much data its events hold. */
+  /**
+   * Appends a batch and evicts the oldest ones if over the limit. `dataBytes` is the total data
+   * size of its events.
+   */
   push(batch: EventBatch, dataBytes: number): void {
     const bytes = dataBytes + bytesBesidesData(batch);
     this.#ring.push(batch, bytes);
@@ -57,7 +69,10 @@ export class History {
     while (this.#isOver() && this.#ring.length > 0) this.#dropFirst();
   }
 
-  /** Batches above `revision` whose events match, oldest first, looking at no more than `scanMax` batches. */
+  /**
+   * Returns the matching batches above `revision`, oldest first, scanning at most `scanMax`
+   * batches.
+   */
   since(
     revision: Revision,
     matches: (event: TreeEvent) => boolean,

@@ -1,6 +1,7 @@
 /**
- * The events of the past side by side in a ring of columns. As objects a hundred thousand of them would grow
- * old, and the engine's collector pays for each that does; few are ever asked for, and those are made anew.
+ * Ring buffer that stores past events in columnar form. A hundred thousand event objects would be
+ * promoted to the old generation and burden the garbage collector. Few events are ever read, and
+ * those are recreated on demand.
  */
 import type { Cause, EventBatch, EventType } from '../model/event.js';
 import { asRevision, type Revision } from '../model/ids.js';
@@ -30,7 +31,7 @@ const CAUSE_CODES: Readonly<Record<Cause, number>> = {
 const TYPES = Object.keys(TYPE_CODES) as EventType[];
 const CAUSES = Object.keys(CAUSE_CODES) as Cause[];
 
-/** Small numbers of each event, by their position. */
+/** Offsets of an event's integer fields within its slot of the `#numbers` column. */
 const ORDINAL = 0;
 const TYPE = 1;
 const CAUSE = 2;
@@ -39,7 +40,7 @@ const CHILD_COUNT = 4;
 const OFFSET = 5;
 const NUMBERS = 6;
 
-/** A power of two, like every capacity. */
+/** The initial capacity. Every capacity is a power of two. */
 const CAPACITY_MIN = 1024;
 
 export interface DroppedBatch {
@@ -49,17 +50,20 @@ export interface DroppedBatch {
 
 export class EventRing {
   #revisions = new Float64Array(CAPACITY_MIN);
-  /** What a batch was said to weigh, at its first event. */
+  /** The byte size of each batch, stored at the slot of its first event. */
   #weights = new Float64Array(CAPACITY_MIN);
   #numbers = new Int32Array(CAPACITY_MIN * NUMBERS);
   #paths = emptyColumn('', CAPACITY_MIN);
   #bytes = emptyColumn<Uint8Array>(NO_DATA, CAPACITY_MIN);
-  /** Batches that say more than the columns hold, and those that were asked for: who lags is seldom alone. */
+  /**
+   * Batch objects, retained for batches that do not fit the columns and for batches that were read.
+   * Lagging watchers tend to read the same batches.
+   */
   #whole = emptyColumn<EventBatch | undefined>(undefined, CAPACITY_MIN);
   #head = 0;
   #length = 0;
 
-  /** Events, not batches. */
+  /** The number of events in the ring, not the number of batches. */
   get length(): number {
     return this.#length;
   }
@@ -78,7 +82,7 @@ export class EventRing {
     if (isWhole) this.#whole[first] = batch;
   }
 
-  /** Of the oldest batch; there must be one. */
+  /** Removes the oldest batch. The ring must not be empty. */
   shift(): DroppedBatch {
     const first = this.#head;
     const revision = asRevision(this.#revisions[first]!);
@@ -93,7 +97,10 @@ export class EventRing {
     return { revision, weight };
   }
 
-  /** The position of the first event above a revision: a batch begins there, or the ring ends. */
+  /**
+   * Returns the position of the first event above a revision. It is the start of a batch, or the
+   * end of the ring.
+   */
   firstAbove(revision: Revision): number {
     let low = 0;
     let high = this.#length;
@@ -105,7 +112,7 @@ export class EventRing {
     return low;
   }
 
-  /** The batch that begins at a position: the same object for whoever asks again. */
+  /** Returns the batch that starts at a position. Repeated calls return the same object. */
   batchAt(position: number): EventBatch {
     const first = this.#place(position);
     const known = this.#whole[first];
@@ -177,7 +184,7 @@ function grown<T>(column: readonly T[], head: number, nothing: T): T[] {
   return [...column.slice(head), ...column.slice(0, head), ...more];
 }
 
-/** Into a longer column, the head first. */
+/** Copies a ring column into a larger one, starting with the head element. */
 function moved<T extends Float64Array | Int32Array>(column: T, head: number, longer: T): T {
   longer.set(column.subarray(head));
   longer.set(column.subarray(0, head), column.length - head);

@@ -1,7 +1,8 @@
 /**
- * The tree as ZooKeeper's clients see it. An ephemeral node ends with its session there, so a
- * listed suspect whose session timed out is *hidden* from them. Restored suspects and those of a
- * probe timeout are not. Without placeholder sessions, nothing here visits a node.
+ * The view of the tree for ZooKeeper clients. In ZooKeeper an ephemeral node ends with its session,
+ * so a listed suspect whose session timed out is *hidden* from these clients. Restored suspects and
+ * suspects from a probe timeout stay visible. If there are no placeholder sessions, this code
+ * visits no nodes.
  */
 import { type NameList, NO_NAMES, type NodeStat } from '../model/node.js';
 import { isWithin, nameOf, parentPath } from '../model/path.js';
@@ -17,7 +18,10 @@ interface Tables {
 
 export class HiddenNodes {
   readonly #state: Tables;
-  /** Keyed by the complete list. A child that is hidden or reclaimed raises `childrenRevision`. */
+  /**
+   * Cache of visible child names, keyed by the complete name list. Hiding or reclaiming a child
+   * raises `childrenRevision`, which invalidates the entry.
+   */
   readonly #names = new WeakMap<NameList, { revision: number; names: NameList }>();
 
   constructor(state: Tables) {
@@ -64,7 +68,10 @@ export class HiddenNodes {
     return names;
   }
 
-  /** How many hidden nodes a walk from `path` finds that enters only where `mayEnter` allows. */
+  /**
+   * Counts the hidden nodes under `path`, descending only into nodes for which `mayEnter` returns
+   * true.
+   */
   countBelow(path: string, mayEnter: (path: string) => boolean): number {
     let count = 0;
     for (const service of this.#state.suspects.services()) {
@@ -76,7 +83,10 @@ export class HiddenNodes {
   }
 }
 
-/** Parts without such a name keep their identity, and with it their cached encoding. */
+/**
+ * Returns the name list without the omitted names. Unaffected chunks keep their object identity,
+ * and thereby their cached encoding.
+ */
 function without(list: NameList, omitted: ReadonlySet<string>): NameList {
   if (omitted.size === 0) return list;
   const parts = list.parts.map((part) => {

@@ -1,4 +1,4 @@
-/** The invariants of the whole state, asserted by tests and the simulator. */
+/** Checks the invariants of the entire state. Tests and the simulator call this. */
 import { assert } from '../lib/assert.js';
 import { NO_SESSION } from '../model/ids.js';
 import {
@@ -82,7 +82,7 @@ function checkNode(node: NodeRecord, state: TreeState): void {
   assert(session.ephemerals.has(node), 'ephemeral node not known to its session');
 }
 
-/** How many it lists. */
+/** Checks a node's child list and returns the number of children. */
 function checkChildren(node: NodeRecord, state: TreeState): number {
   if (node.children === undefined) return 0;
   const cursor = node.children.cursor();
@@ -117,7 +117,7 @@ function checkSession(session: SessionRecord, state: TreeState): void {
   }
 }
 
-/** Each slab counts exactly the rows that stand in it. */
+/** Checks that each slab's live byte count equals the size of the rows stored in it. */
 function checkSlabs(state: TreeState): void {
   const live = new Map<Slab, number>();
   for (const node of state.nodes.values()) {
@@ -126,7 +126,7 @@ function checkSlabs(state: TreeState): void {
   for (const [slab, bytes] of live) assert(slab.live === bytes, 'slab miscounts its rows');
 }
 
-/** Each list counts exactly the nodes that have it. */
+/** Checks that each ACL's reference count equals the number of nodes that use it. */
 function checkAccess({ nodes, access }: TreeState): void {
   const holders = new Map<AccessList, number>();
   for (const node of nodes.values()) {
@@ -193,7 +193,7 @@ function checkQuota(quota: QuotaRecord, state: TreeState): void {
   assert(quota.nodes === nodes && quota.bytes === bytes, 'quota miscounts what stands under it');
 }
 
-/** The running sum equals one made from nothing. */
+/** Checks that the incremental digest equals one recomputed from scratch. */
 function checkDigest(state: TreeState): void {
   const fresh = new Digest();
   for (const node of state.nodes.values()) fresh.recount(node);

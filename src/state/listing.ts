@@ -1,6 +1,6 @@
 /**
- * Answers from the tree as it stands: single nodes, pages of children, walks over a subtree. Every page is
- * bounded by count and bytes; pages of one listing are not one revision.
+ * Read operations on the current tree: single nodes, pages of children and subtree walks. Every
+ * page is bounded by count and bytes. The pages of one listing may come from different revisions.
  */
 import { expectedOf } from '../codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
@@ -18,29 +18,30 @@ import type { TreeState } from './tables.js';
 
 export interface PageLimits {
   readonly limit: number;
-  /** Of data and paths together; the first node always fits. */
+  /** Maximum total size of data and paths in a page. The first node is always included. */
   readonly bytesMax: number;
 }
 
 export type ChildrenRequest = PageLimits & { readonly withData: boolean } & (
     | {
         readonly order?: 'name';
-        /** The last name seen. */
+        /** The last name of the previous page. */
         readonly after?: string | undefined;
       }
     | { readonly order: 'creation'; readonly after?: Creation | undefined }
   );
 
 export interface SubtreeRequest extends PageLimits {
-  /** The last path seen; the walk goes on behind it in the order of `comparePaths`. */
+  /** The last path of the previous page. The walk resumes after it, in `comparePaths` order. */
   readonly after?: string | undefined;
-  /** Without: paths and stats only. */
+  /** If false, only paths and stats are returned. */
   readonly withData?: boolean;
 }
 
 /**
- * Who asks, when that matters. Listing takes READ on the parent; a child's name and stat show then, its
- * data and what is below it only with READ on the child (ZooKeeper's rule).
+ * The client whose permissions a listing is checked against. As in ZooKeeper, listing requires READ
+ * on the parent, which reveals each child's name and stat. A child's data and descendants require
+ * READ on that child.
  */
 export interface Reader {
   readonly identities: readonly string[];
@@ -62,7 +63,7 @@ export function mayRead(node: NodeRecord, reader: Reader | undefined): boolean {
   return reader === undefined || allows(node.access, READ, reader.identities);
 }
 
-/** undefined: there is no such parent. */
+/** Returns a page of a node's children, or undefined if the node does not exist. */
 export function readChildren(
   state: TreeState,
   path: string,
@@ -80,7 +81,10 @@ export function readChildren(
   return page.fill(next);
 }
 
-/** The node itself and everything below it, parents first; empty when there is none. */
+/**
+ * Returns a page of the node and its descendants, parents first. The page is empty if the node does
+ * not exist.
+ */
 export function readSubtree(
   state: TreeState,
   path: string,
@@ -95,7 +99,10 @@ export function readSubtree(
   return page.fill(() => walk.next());
 }
 
-/** Where no list can hide anything, what is counted already is not looked at. */
+/**
+ * Counts the descendants of a node that the client may see. If no ACL can hide anything, it reuses
+ * existing counts instead of walking the subtree.
+ */
 export function countBelow(
   state: TreeState,
   path: string,
@@ -111,7 +118,10 @@ export function countBelow(
   return count === undefined ? 'tooLarge' : count.nodes - 1;
 }
 
-/** Undefined: no list binds whoever asks. */
+/**
+ * Returns the principal to check ACLs against, or undefined if ACLs do not apply (an internal read
+ * or an admin).
+ */
 function readerOf(
   { identities }: Partial<Reader>,
   path: string,
@@ -121,12 +131,12 @@ function readerOf(
 }
 
 export interface ServicesRequest {
-  /** Of the namespace; left out: of the default one. */
+  /** The root of the namespace. Defaults to the default namespace. */
   readonly root?: string;
-  /** The last name seen. */
+  /** The last service name of the previous page. */
   readonly after?: string;
   readonly limit: number;
-  /** The others are passed over. */
+  /** Filter for the services to return. Services for which it returns false are skipped. */
   readonly isShown?: (service: string) => boolean;
 }
 
@@ -143,7 +153,10 @@ export function readServices(state: TreeState, request: ServicesRequest) {
   return { services, more: false };
 }
 
-/** By its settings; 0: nobody has said. Most services have none, and cost nothing here. */
+/**
+ * Returns the expected instance count from a service's settings, or 0 if unset. Most services have
+ * no settings and skip the decoding.
+ */
 function expectedAt(node: NodeRecord): number {
   return node.dataLength === 0 ? 0 : expectedOf(decodeSettings(node.data)?.fields ?? {});
 }
@@ -171,7 +184,7 @@ class PageBuilder {
     return { nodes: this.#nodes, more: false };
   }
 
-  /** False, and not added, when the page is full. */
+  /** Adds a node to the page. Returns false without adding it if the page is full. */
   #add(node: NodeRecord): boolean {
     const withData = this.#limits.withData && mayRead(node, this.#reader);
     const bytes = node.path.length + (withData ? node.dataLength : 0);
@@ -203,7 +216,10 @@ function inCreation(parent: NodeRecord, after: Creation | undefined): Next {
   return () => order[at++];
 }
 
-/** Depth first, without recursion: one cursor for each level. What may not be read is not entered. */
+/**
+ * Iterative depth-first walk with one cursor per level. It does not descend into nodes that the
+ * client may not read.
+ */
 class Walk {
   readonly #levels: ChildCursor<NodeRecord>[] = [];
   #first: NodeRecord | undefined;
@@ -237,7 +253,10 @@ class Walk {
     return node;
   }
 
-  /** Opens a cursor behind `after` on each level on the way to it, whether it still exists or not. */
+  /**
+   * Positions the walk after the path `after`, which need not exist any more, by opening a cursor
+   * on each level that leads to it.
+   */
   #seek(top: NodeRecord, after: string): void {
     let node: NodeRecord | undefined = top;
     while (node?.children !== undefined && mayRead(node, this.#reader)) {
@@ -255,7 +274,10 @@ class Walk {
   }
 }
 
-/** The child of `parent` on the way to `path`, which is below it. */
+/**
+ * Returns the child of `parent` that is `path` or one of its ancestors. `path` must be a descendant
+ * of `parent`.
+ */
 function ancestorBelow(parent: string, path: string): string {
   const start = parent === '/' ? 1 : parent.length + 1;
   const slash = path.indexOf('/', start);

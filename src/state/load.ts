@@ -1,7 +1,7 @@
 /**
- * Builds a state from the rows of a checkpoint, slice by slice. Rows must come in the order of their keys.
- * Whatever does not decode or link marks the whole as damaged; that what was loaded is what was saved is
- * for the caller to tell, by comparing digests.
+ * Builds the state from the rows of a checkpoint, slice by slice. Rows must arrive in key order.
+ * Any row that fails to decode or link marks the whole state as damaged. The caller verifies that
+ * the loaded state equals the saved one by comparing digests.
  */
 import {
   decodeNodeTies,
@@ -25,7 +25,7 @@ export class StateLoader {
   readonly #state: TreeState;
   #isDamaged = false;
   #hasRoot = false;
-  /** Of nodes. */
+  /** The path of the last node loaded. */
   #lastPath = '';
   #lastParent: NodeRecord | undefined = undefined;
 
@@ -33,7 +33,10 @@ export class StateLoader {
     this.#state = new TreeState(options, revision);
   }
 
-  /** Rows that are not of the state (the writer's own) must be left out. */
+  /**
+   * Loads a slice of rows. The caller must omit the checkpoint writer's own rows, which are not
+   * part of the state.
+   */
   add(rows: Iterable<Row>): void {
     for (const row of rows) {
       if (!this.#addRow(row)) this.#isDamaged = true;
@@ -41,7 +44,7 @@ export class StateLoader {
     this.#state.tracker.digest.settle();
   }
 
-  /** undefined when the rows do not make a state. */
+  /** Returns the loaded state, or undefined if the rows were damaged. */
   finish(): TreeState | undefined {
     if (this.#isDamaged) return undefined;
     if (!this.#hasRoot) this.#state.tracker.created(this.#state.nodes.root);
@@ -74,10 +77,13 @@ export class StateLoader {
     return true;
   }
 
-  /** The value is kept as it is: it decoded, and every row has one encoding only. */
+  /**
+   * Links a node into the tree. Its encoded value is stored as is, because it has been validated
+   * and every row has exactly one encoding.
+   */
   #link(ties: NodeTies, value: Uint8Array): NodeRecord | undefined {
     const { path, acl, dataLength } = ties;
-    // In order, none comes twice.
+    // Paths must be strictly increasing, which also rules out duplicates.
     if (path <= this.#lastPath) return undefined;
     this.#lastPath = path;
     const list = this.#state.access.intern(acl);
@@ -96,7 +102,7 @@ export class StateLoader {
     return owner === NO_SESSION || this.#state.sessions.get(owner) !== undefined;
   }
 
-  /** Siblings follow each other. */
+  /** Returns the parent node. The last parent is cached, because siblings arrive consecutively. */
   #parentOf(path: string): NodeRecord | undefined {
     const last = this.#lastParent;
     if (last !== undefined && isChild(path, last.path)) return last;
@@ -104,7 +110,7 @@ export class StateLoader {
     return this.#lastParent;
   }
 
-  /** Before anything is linked: its path comes first. */
+  /** Loads the default root. Its path sorts first, so no other node is linked yet. */
   #loadRoot(access: AccessList, value: Uint8Array, dataLength: number): NodeRecord {
     const { nodes, quotas, rows } = this.#state;
     const { root } = nodes;

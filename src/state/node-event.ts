@@ -1,6 +1,6 @@
 /**
- * An event as the tree makes it. It holds the row that the node had then, and looks up in it what somebody
- * asks for: of most events nobody asks.
+ * Lazily decoded tree events. An event holds the node's row as of the change and decodes fields
+ * only on access, because most events are never read.
  */
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
@@ -13,14 +13,17 @@ export interface ShownNode extends StoredRow {
   readonly childCount: number;
 }
 
-/** The same event as of a node elsewhere. */
+/** Returns a copy of the event with a different path. */
 export function eventAt(event: TreeEvent, path: string): TreeEvent {
   if (!(event instanceof NodeEvent)) return { ...event, path };
   const { aclId, childCount, bytes, offset, large, override } = event;
   return new NodeEvent(event, { path, aclId, childCount, bytes, offset, large }, event, override);
 }
 
-/** What is behind an accessor here is looked up: copying an event by its fields would lose it. */
+/**
+ * A tree event whose `stat` and `data` are getters that decode the row. Copying it with a spread
+ * would lose them.
+ */
 export class NodeEvent implements TreeEvent, ShownNode {
   readonly type: EventType;
   readonly path: string;
@@ -32,7 +35,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
   declare readonly wasVacant?: boolean;
   declare readonly isHidden?: boolean;
   readonly #childCount: number;
-  /** Not the slab, which would keep its holders. */
+  /** The slab's bytes rather than the slab itself, which would keep all of its nodes alive. */
   readonly #bytes: Uint8Array;
   readonly #offset: number;
   readonly #large: Uint8Array | undefined;
@@ -58,7 +61,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
     if (what.isHidden) this.isHidden = true;
   }
 
-  /** Made anew for each who asks. */
+  /** The node's stat, decoded into a new object on each access. */
   get stat(): NodeStat {
     return statOf(this, this.#childCount);
   }
@@ -83,7 +86,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
     return this.#large;
   }
 
-  /** Whether it has nothing that most events have not. */
+  /** True if the event has none of the rare fields: no flags, no override and no large data. */
   get isPlain(): boolean {
     if (this.wasVacant || this.isHidden) return false;
     return this.#large === undefined && this.override === undefined;

@@ -1,8 +1,8 @@
 /**
- * The table of nodes: records by path, linked to their parents. Of what a node is, a record holds only what
- * links it to others; the rest stands in its row, which a change replaces. Records never leave the tree; what
- * leaves is a `NodeStat` or `TreeNode` made for the purpose.
- * Invariant: a record is in the table exactly when it is in its parent's list of children.
+ * The node table: records by path, each linked to its parent. A record holds only the links between
+ * nodes; everything else is in its row, which each change replaces. Records never leave the state
+ * machine: callers get a `NodeStat` or `TreeNode` copy. Invariant: a record is in the table exactly
+ * when it is in its parent's child list.
  */
 
 import type { ByteWriter } from '../codec/byte-buffer.js';
@@ -32,7 +32,7 @@ import {
 export class NodeRecord extends TrackedRow implements RowHolder {
   readonly path: string;
   readonly parent: NodeRecord | undefined;
-  /** The same as in the row, ready to be asked. */
+  /** The interned form of the ACL in the node's row, ready for permission checks. */
   access: AccessList;
   children: ChildList<NodeRecord> | undefined = undefined;
   slab: Slab = NO_SLAB;
@@ -58,7 +58,7 @@ export class NodeRecord extends TrackedRow implements RowHolder {
     return this.slab.bytes;
   }
 
-  /** A view on bytes that never change: a change puts others in their place. */
+  /** A view of the node's data. The bytes are immutable, because a change writes a new row. */
   get data(): Uint8Array {
     return dataOf(this);
   }
@@ -71,7 +71,10 @@ export class NodeRecord extends TrackedRow implements RowHolder {
     return this.children === undefined ? 0 : this.children.size;
   }
 
-  /** Made anew for each who asks, theirs to change: the record follows when it is written back. */
+  /**
+   * A newly decoded stat that the caller may modify. Changes take effect only when it is written
+   * back.
+   */
   get stat(): StatDraft {
     return statOf(this, this.childCount);
   }
@@ -80,7 +83,7 @@ export class NodeRecord extends TrackedRow implements RowHolder {
     return kindOf(this);
   }
 
-  /** Not NO_SESSION exactly when the kind is ephemeral. */
+  /** The owning session. It is NO_SESSION unless the node is ephemeral. */
   get owner(): SessionId {
     return numberOf(this, 'owner') as SessionId;
   }
@@ -112,9 +115,9 @@ export class NodeRecord extends TrackedRow implements RowHolder {
 
 export class NodeTable {
   readonly #byPath = new Map<string, NodeRecord>();
-  /** Of the namespaces besides the default one, each with how many nodes there are in it. */
+  /** The roots of the non-default namespaces, each with its namespace's node count. */
   readonly #roots = new Map<string, { readonly node: NodeRecord; count: number }>();
-  /** Always there; its row is the state's to write. */
+  /** The root of the default namespace, which always exists. `TreeState` writes its row. */
   readonly root = new NodeRecord(ROOT, OPEN_ACCESS, undefined);
 
   constructor() {
@@ -133,18 +136,18 @@ export class NodeTable {
     return this.#byPath.values();
   }
 
-  /** Of the namespaces besides the default one. */
+  /** The number of namespaces other than the default one. */
   get rootCount(): number {
     return this.#roots.size;
   }
 
-  /** The same in the order of their names. */
+  /** The roots of the non-default namespaces, sorted by name. */
   get roots(): readonly NodeRecord[] {
     const roots = [...this.#roots.values()].map(({ node }) => node);
     return roots.sort((a, b) => compareNames(a.path, b.path));
   }
 
-  /** In one namespace, its root included. */
+  /** Returns the number of nodes in a namespace, including its root. */
   countIn(root: string): number {
     if (root !== ROOT) return this.#roots.get(root)?.count ?? 0;
     let others = 0;
@@ -152,7 +155,7 @@ export class NodeTable {
     return this.#byPath.size - others;
   }
 
-  /** Of a namespace. */
+  /** Adds the root node of a namespace. */
   addRoot(node: NodeRecord): void {
     this.#byPath.set(node.path, node);
     this.#roots.set(node.path, { node, count: 1 });
@@ -188,12 +191,15 @@ export class NodeTable {
   }
 }
 
-/** Whatever stands two levels below the root of services. */
+/** Returns whether the node is two levels below `/services`, regardless of its data. */
 export function isInstance(node: NodeRecord): boolean {
   return isServicesRoot(node.parent?.parent?.path);
 }
 
-/** A place on the roll that nobody fills: somebody made the node by hand. */
+/**
+ * Returns whether the node is at an instance path but holds no valid instance, as when it was
+ * created manually.
+ */
 export function isVacant(node: NodeRecord): boolean {
   return isInstance(node) && decodePlace(node.data) === undefined;
 }

@@ -1,4 +1,7 @@
-/** Operators' words over instances: a table of their own, so that they outlive the instance they speak of. */
+/**
+ * The table of operator overrides. They are stored separately from instances, so that an override
+ * outlives the instance that it applies to.
+ */
 import { instancePath } from '../codec/instance.js';
 import type { OverrideRow } from '../codec/row.js';
 import { OVERRIDES_MAX } from '../model/limits.js';
@@ -10,20 +13,22 @@ import { PathTable } from './path-table.js';
 type OverrideRecord = KeptRow<OverrideRow>;
 
 export interface OverridesRequest {
-  /** Empty: of all services. */
+  /** The service whose overrides to list. Empty selects all services. */
   readonly service: string;
-  /** "service/id" of the last one seen, or empty. */
+  /** The "service/id" of the last override on the previous page, or empty for the first page. */
   readonly after: string;
   readonly limit: number;
-  /** The others are passed over: a page holds as many of these as it may. */
+  /** Filter for the overrides to return. Skipped overrides do not count against the page limit. */
   readonly isShown?: (override: OverrideOf) => boolean;
 }
 
-/** By the path of the instance. */
+/** Operator overrides, keyed by the path of the instance. */
 export class OverrideTable extends PathTable<OverrideRecord> {
-  /** Those that end by themselves. */
+  /** The overrides that have an expiry time. */
   readonly #timed = new Set<OverrideRecord>();
-  /** In the order of "service/id", made when asked for; dropped when one comes or goes. */
+  /**
+   * Lazily built list sorted by "service/id". It is discarded when an override is added or removed.
+   */
   #sorted: readonly OverrideRecord[] | undefined;
 
   constructor(tracker: Tracker) {

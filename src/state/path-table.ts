@@ -1,4 +1,7 @@
-/** What is kept of full paths, whether a node stands there or not: so many in the whole cluster. */
+/**
+ * Base class for tables keyed by a fully qualified path, whether or not a node exists there. The
+ * number of records has a cluster-wide limit.
+ */
 
 import { mayHaveMore } from '../admission/fair-share.js';
 import { rootAbove } from '../model/namespace.js';
@@ -23,17 +26,21 @@ export abstract class PathTable<Record extends TrackedRow> {
     return this.byPath.values();
   }
 
-  /** Whether a namespace may have one more. The default one is the cluster's own, and gets the last. */
+  /**
+   * Returns whether a namespace may add another record under its fair share. The last slots are
+   * reserved for the default namespace.
+   */
   hasRoom(root: string): boolean {
     const shared = { limit: this.#limit, used: this.size };
-    // Whoever may have more though all of it were his needs no counting.
+    // Fast path: if the namespace could add one even if it owned every record, there is no need to
+    // count its records.
     if (mayHaveMore({ ...shared, own: this.size }, () => false)) return true;
     let own = 0;
     for (const path of this.byPath.keys()) if (rootAbove(path) === root) own++;
     return mayHaveMore({ ...shared, own }, () => root === ROOT);
   }
 
-  /** Whether there was one to lift. */
+  /** Removes the record at a path. Returns whether there was one. */
   lift(path: string): boolean {
     const record = this.byPath.get(path);
     if (record === undefined) return false;
@@ -41,7 +48,7 @@ export abstract class PathTable<Record extends TrackedRow> {
     return this.byPath.delete(path);
   }
 
-  /** A whole namespace goes. */
+  /** Removes all records of a namespace. */
   removeWithin(root: string): void {
     for (const path of [...this.byPath.keys()]) if (isWithin(path, root)) this.lift(path);
   }

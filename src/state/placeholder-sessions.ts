@@ -1,7 +1,7 @@
 /**
- * Placeholder sessions (*keepers*). One owns the instances that stay in the catalog as suspects
- * after their own session has ended: after a restore, and while a suspect that timed out is served
- * (`suspects.ts`). No client can attach to it. A server that registers again takes its node over.
+ * Placeholder sessions. A placeholder session owns instances that stay in the catalog as suspects
+ * after their own session has ended: after a restore, and while a timed-out suspect is still served
+ * (`suspects.ts`). No client can attach to it. A server that registers again takes its node back.
  */
 import { suspectData } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../model/command.js';
@@ -20,10 +20,11 @@ const LABELS: Readonly<Record<Keeping, string>> = {
 };
 const TIMEOUTS: Readonly<Record<Keeping, number>> = {
   restore: RESTORED_SESSION_MS,
-  // Only an upper bound: the leader ends each suspect after its service's suspect timeout.
+  // This is only an upper bound. The leader removes each suspect after its service's suspect
+  // timeout.
   loss: SUSPECT_TIMEOUT_MS_MAX,
 };
-/** Nobody asked for it. */
+/** The envelope for changes that no client requested. */
 const ENVELOPE: Envelope = {
   kind: 'expireSession',
   origin: { member: asMemberId(''), boot: 0, number: 0 },
@@ -40,9 +41,9 @@ interface Keeper {
 }
 
 export interface KeeperTerms extends Keeper {
-  /** The data with which a node stays; undefined: it is deleted. */
+  /** Returns the data with which a node is retained, or undefined to delete the node. */
   readonly dataOf: (node: NodeRecord) => Uint8Array | undefined;
-  /** Why all else goes that the session had. */
+  /** The cause to report for the session's nodes that are deleted. */
   readonly cause: Cause;
 }
 
@@ -50,7 +51,8 @@ export function endAllSessions(state: TreeState, context: EntryContext): void {
   const work = new Work(state, ENVELOPE, context);
   state.suspects.removeWhere(() => true);
   const dataOf = (node: NodeRecord) => (isInstance(node) ? suspectData(node.data) : undefined);
-  // Under the same ids: all come in one revision, which can name one session only.
+  // Each placeholder reuses its session's id. All are created at one revision, and a revision can
+  // serve as the id of only one session.
   for (const session of [...state.sessions.values()])
     endButInstances(
       session,
@@ -59,7 +61,10 @@ export function endAllSessions(state: TreeState, context: EntryContext): void {
     );
 }
 
-/** Answers whether there is a keeper: not of a session that had no instances. */
+/**
+ * Ends a session and moves its instances to a placeholder session. Returns false if it had no
+ * instances to retain, in which case no placeholder is created.
+ */
 export function endButInstances(
   session: SessionRecord,
   { id, keeping, cause, dataOf }: KeeperTerms,
@@ -81,7 +86,10 @@ export function endButInstances(
 
 type Owner = Pick<SessionRecord, 'member' | 'namespace' | 'holder' | 'identities'>;
 
-/** Detached, so that anybody may claim the places that it keeps, by the rights of who had them. */
+/**
+ * Creates a placeholder session with the original owner's identities. It is marked as detached, so
+ * that any client may take over its instance ids.
+ */
 export function addKeeper(
   { member, namespace, holder, identities }: Owner,
   { id, keeping }: Keeper,

@@ -1,7 +1,8 @@
 /**
- * Quotas, and what stands under each: counted as nodes come and go, never stored. A quota is of a path,
- * whether a node stands there or not, and outlives it. While there are none, nothing here costs anything.
- * Invariant: the counts of a quota are those of a walk over its subtree.
+ * Subtree quotas and their usage. Usage is updated as nodes are created and deleted, and is never
+ * stored. A quota belongs to a path whether or not a node exists there, and outlives the node.
+ * Without any quotas, this code adds no overhead. Invariant: a quota's usage equals the result of
+ * walking its subtree.
  */
 import type { QuotaRow } from '../codec/row.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../model/limits.js';
@@ -11,7 +12,7 @@ import { KeptRow, type Tracker } from './dirty-tracking.js';
 import type { NodeRecord } from './nodes.js';
 import { PathTable } from './path-table.js';
 
-/** Of a path whose ancestors are looked up one by one. */
+/** Maximum path length for which quotas are found by looking up each ancestor. */
 const CLIMBED_CHARACTERS_MAX = 128;
 
 export interface Count {
@@ -33,7 +34,7 @@ export class QuotaTable extends PathTable<QuotaRecord> {
     return this.byPath.get(path);
   }
 
-  /** In the order of their paths. */
+  /** Returns all quotas with their usage, sorted by path. */
   usages(): QuotaUsage[] {
     const usages = [...this.byPath.values()].map(({ row, nodes, bytes }) => {
       return { path: row.path, limits: row.limits, nodes, bytes };
@@ -41,7 +42,7 @@ export class QuotaTable extends PathTable<QuotaRecord> {
     return usages.sort((a, b) => compareNames(a.path, b.path));
   }
 
-  /** Of a path that has none, with what stands there already. */
+  /** Adds a quota for a path that has none, initialized with the subtree's current usage. */
   add(path: string, limits: QuotaLimits, count: Count): void {
     const record = this.load({ table: 'quota', path, limits });
     record.nodes = count.nodes;
@@ -60,7 +61,7 @@ export class QuotaTable extends PathTable<QuotaRecord> {
     return record;
   }
 
-  /** Under every quota on the way up from the node. */
+  /** Adds to the usage of every quota that covers the node. */
   charge(node: NodeRecord, nodes: number, bytes: number): void {
     for (const record of this.#over(node.path)) {
       record.nodes += nodes;
@@ -69,8 +70,8 @@ export class QuotaTable extends PathTable<QuotaRecord> {
   }
 
   /**
-   * The quota that more would break: nodes at these paths, each below the one before it, and bytes in the
-   * last. What does not grow is never refused.
+   * Returns the quota that a write would exceed, if any. Each of `paths` is a child of the previous
+   * one, and `bytes` are added to the last. A write that does not increase usage is never rejected.
    */
   broken(paths: readonly string[], isNew: boolean, bytes: number): QuotaRecord | undefined {
     for (const record of this.#over(paths.at(-1)!)) {
@@ -81,7 +82,10 @@ export class QuotaTable extends PathTable<QuotaRecord> {
     return undefined;
   }
 
-  /** The nearest first. A long path may have two thousand ancestors: then all quotas are looked at instead. */
+  /**
+   * Returns the quotas that cover a path, nearest first. A long path can have two thousand
+   * ancestors, so in that case all quotas are scanned instead.
+   */
   #over(path: string): readonly QuotaRecord[] {
     const over: QuotaRecord[] = [];
     if (path.length > CLIMBED_CHARACTERS_MAX) {
@@ -102,8 +106,9 @@ function exceeds(standing: number, added: number, limit: number): boolean {
 }
 
 /**
- * What stands at and below a node; undefined when that is too much to look at in one piece. A part below
- * that has a quota of its own is counted already, and not looked at.
+ * Counts the nodes and data bytes of a subtree. Returns undefined if it is too large to walk
+ * synchronously. A nested subtree with its own quota is not walked, because its usage is already
+ * known.
  */
 export function countSubtree(
   top: NodeRecord,

@@ -1,9 +1,9 @@
 /**
- * Where the rows of nodes are kept, in the form in which they are stored: many side by side in slabs, because
- * objects of their own would cost each node several times its size. A slab is written once and never reused,
- * so whoever holds a row, an event say, keeps seeing it as it was; what still lives in a slab that is mostly
- * dead moves on.
- * Invariant: at most three quarters of a full slab are dead, but for the rows that left with their last.
+ * Slab allocator for encoded node rows. Many rows share one slab, because separate objects would
+ * cost each node several times its size. A slab is append-only and never reused, so anything that
+ * refers to a row, such as an event, keeps seeing it unchanged. The live rows of a mostly dead slab
+ * are moved to another slab. Invariant: at most three quarters of a full slab are dead, except for
+ * slabs that have been evacuated.
  */
 import type { ByteWriter } from '../codec/byte-buffer.js';
 import {
@@ -22,21 +22,27 @@ import { type NodeKind, NULL_DATA } from '../model/node.js';
 
 export const NO_DATA = new Uint8Array(0);
 
-/** Large enough to make slabs few, small enough that one survivor pins little. */
+/**
+ * Size of a slab: large enough to keep the number of slabs low, and small enough that one surviving
+ * row pins little memory.
+ */
 const SLAB_BYTES = 16 * 1024;
-/** Longer data stands alone: it need not be copied when only the head changes. */
+/**
+ * Larger data is stored in its own array, so that it need not be copied when only the row's header
+ * changes.
+ */
 const SHARED_DATA_BYTES_MAX = 2 * 1024;
-/** Longer rows have a slab of their own: access lists can be long. */
+/** A larger row gets a slab of its own. Long ACLs can make rows this large. */
 const SHARED_ROW_BYTES_MAX = SLAB_BYTES / 4;
-/** In front of each row: the lengths of its head and of its data, four bytes each. */
+/** Size of the prefix of each row: the lengths of its header and its data, four bytes each. */
 const LENGTHS_BYTES = 8;
 
 export class Slab {
   readonly bytes: Uint8Array;
   used = 0;
-  /** Bytes of rows that still stand. */
+  /** The total size of the live rows in this slab. */
   live = 0;
-  /** Who put a row here; some have moved on since. */
+  /** The records that have stored a row in this slab. Some may have moved to another slab since. */
   holders: RowHolder[] = [];
 
   constructor(length: number) {
@@ -44,18 +50,18 @@ export class Slab {
   }
 }
 
-/** Of those who have no row yet. */
+/** The sentinel slab of records that have no row yet. */
 export const NO_SLAB = new Slab(LENGTHS_BYTES);
 
-/** A row as it was when it was looked at. */
+/** An immutable reference to one version of a row. */
 export interface StoredRow {
   readonly bytes: Uint8Array;
   readonly offset: number;
-  /** Data that stands alone. */
+  /** The node's data if it is too large to be stored inline. */
   readonly large: Uint8Array | undefined;
 }
 
-/** The fields of a record that say where its row is. Owned by `RowStore`. */
+/** The fields of a record that locate its row. Only `RowStore` modifies them. */
 export interface RowHolder extends StoredRow {
   slab: Slab;
   offset: number;
@@ -67,7 +73,7 @@ export function dataLengthOf({ bytes, offset }: StoredRow): number {
   return lengthAt(bytes, offset + 4);
 }
 
-/** A view, valid for as long as somebody holds it. */
+/** Returns a view of the row's data. It stays valid for as long as it is referenced. */
 export function dataOf(row: StoredRow): Uint8Array {
   if (row.large !== undefined) return row.large;
   const length = dataLengthOf(row);
@@ -76,14 +82,14 @@ export function dataOf(row: StoredRow): Uint8Array {
   return row.bytes.subarray(start, start + length);
 }
 
-/** Nobody's secret: it may stop at the first difference. */
+/** Compares two byte arrays. It is not constant-time, so do not use it for secrets. */
 export function isSameData(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
 }
 
-/** Made anew for each who asks. */
+/** Decodes the row's stat into a new object. */
 export function statOf(row: StoredRow, childCount: number): StatDraft {
   const more = { dataLength: dataLengthOf(row), childCount };
   return nodeStatAt(row.bytes, row.offset + LENGTHS_BYTES, more);
@@ -97,12 +103,12 @@ export function numberOf({ bytes, offset }: StoredRow, name: NodeNumber): number
   return nodeNumberAt(bytes, offset + LENGTHS_BYTES, name);
 }
 
-/** Who wrote the data, encoded (`codec/author.ts`). */
+/** Returns the encoded author of the row's data (`codec/author.ts`). */
 export function authorBytesOf({ bytes, offset }: StoredRow): Uint8Array {
   return nodeAuthorAt(bytes, offset + LENGTHS_BYTES);
 }
 
-/** Whether anybody may ask later what the data were. */
+/** Returns whether the row has an author, which means that the node has a value history. */
 export function hasAuthor({ bytes, offset }: StoredRow): boolean {
   return hasAuthorAt(bytes, offset + LENGTHS_BYTES);
 }
@@ -111,12 +117,12 @@ export function wasWrittenBy({ bytes, offset }: StoredRow, author: Uint8Array): 
   return isWrittenBy(bytes, offset + LENGTHS_BYTES, author);
 }
 
-/** All that stands in a row beside the data. */
+/** Decodes everything in a row except the data. */
 export function headOf({ bytes, offset }: StoredRow): ReturnType<typeof nodeHeadAt> {
   return nodeHeadAt(bytes, offset + LENGTHS_BYTES);
 }
 
-/** As a checkpoint has it. */
+/** Writes the row in checkpoint format. */
 export function writeStoredRow(row: StoredRow, writer: ByteWriter): void {
   const start = row.offset + LENGTHS_BYTES;
   writer.raw(row.bytes.subarray(start, row.offset + bytesInSlab(row)));
@@ -126,7 +132,7 @@ export function writeStoredRow(row: StoredRow, writer: ByteWriter): void {
 export class RowStore {
   #open = new Slab(SLAB_BYTES);
 
-  /** Copies a row, its data apart from the rest of it, in place of what the holder had. */
+  /** Copies a header and data into a new row that replaces the owner's current row. */
   put(holder: RowHolder, head: Uint8Array, data: Uint8Array): void {
     const { slab, large } = holder;
     const before = bytesInSlab(holder);
@@ -137,12 +143,12 @@ export class RowStore {
     setLength(bytes, offset + 4, data.length);
     bytes.set(head, offset + LENGTHS_BYTES);
     if (!isLarge) bytes.set(data, offset + LENGTHS_BYTES + head.length);
-    // What stands alone already is never written again.
+    // Separately stored data is immutable, so unchanged data is reused without a copy.
     holder.large = isLarge ? (data === large ? large : new Uint8Array(data)) : undefined;
     this.#release(slab, before);
   }
 
-  /** The same of a row that was stored, whose last bytes are its data. */
+  /** Like `put`, but for a complete encoded row whose last `dataLength` bytes are its data. */
   load(holder: RowHolder, row: Uint8Array, dataLength: number): void {
     const headLength = row.length - dataLength;
     if (dataLength > SHARED_DATA_BYTES_MAX)
@@ -158,7 +164,7 @@ export class RowStore {
     this.#release(slab, before);
   }
 
-  /** In place of what the holder has: a row that it had before. */
+  /** Replaces the owner's current row with one that it had earlier. */
   putBack(holder: RowHolder, row: StoredRow): void {
     const { slab } = holder;
     const before = bytesInSlab(holder);
@@ -166,12 +172,12 @@ export class RowStore {
     this.#release(slab, before);
   }
 
-  /** The holder was removed: its row does not count any more, though the holder still sees it. */
+  /** Marks a removed owner's row as dead. The owner can still read it. */
   release(holder: RowHolder): void {
     this.#release(holder.slab, bytesInSlab(holder));
   }
 
-  /** Takes a release back. */
+  /** Undoes a `release`. */
   restore(holder: RowHolder): void {
     this.#copy(holder, holder);
   }
@@ -190,7 +196,8 @@ export class RowStore {
   }
 
   #makeRoom(holder: RowHolder, length: number): void {
-    // What it had must not be moved once more by what makes room here.
+    // Detach the owner first, so that an evacuation triggered by this allocation does not move its
+    // old row.
     holder.slab = NO_SLAB;
     const slab = length > SHARED_ROW_BYTES_MAX ? new Slab(length) : this.#slabFor(length);
     holder.slab = slab;
@@ -208,7 +215,7 @@ export class RowStore {
     return this.#slabFor(length);
   }
 
-  /** Moves a few rows, once in the life of a slab. */
+  /** Moves the few remaining live rows out of a slab. This happens once per slab. */
   #evacuate(slab: Slab): void {
     const { holders } = slab;
     slab.holders = [];
@@ -218,7 +225,10 @@ export class RowStore {
   }
 }
 
-/** Without the data that stands alone; zero of those who have no row. */
+/**
+ * Returns the size of a row within its slab, excluding separately stored data. Returns 0 for a
+ * record that has no row.
+ */
 export function bytesInSlab({ bytes, offset, large }: StoredRow): number {
   const head = lengthAt(bytes, offset);
   if (head === 0) return 0;

@@ -11,19 +11,19 @@ import { numberOf } from './row-store.js';
 import { addressKey } from './suspects.js';
 import type { TreeState } from './tables.js';
 
-/** An instance, as far as it affects which suspects are served. Overrides are applied. */
+/** The fields of an instance that determine which suspects are served, with overrides applied. */
 export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspect'> {
   readonly path: string;
-  /** `NO_SESSION` for a static instance. */
+  /** The owning session, or `NO_SESSION` for a static instance. */
   readonly owner: SessionId;
 }
 
 export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
   readonly path: string;
   readonly row: SuspectRow;
-  /** Milliseconds since 1970, by the leader's clock. */
+  /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
-  /** Whether it is in the catalog, and so served. */
+  /** Whether the suspect is in the catalog, and therefore served to callers. */
   readonly isListed: boolean;
 }
 
@@ -40,7 +40,7 @@ const reportedBy = madeOnce(({ data }: SuspectRow) => {
 
 export class ServiceMembers {
   readonly #state: TreeState;
-  /** Saves parsing a node's JSON again while the node is unchanged. */
+  /** Cache of decoded instances, which avoids parsing a node's JSON again while it is unchanged. */
   readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
   readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
 
@@ -57,7 +57,10 @@ export class ServiceMembers {
     return this.#state.suspects.services();
   }
 
-  /** `service` is a path. Instances are decoded lazily; the iterator is valid until the next change. */
+  /**
+   * Yields the instances of the service at this path. They are decoded lazily, and the iterator is
+   * valid until the next change.
+   */
   *instances(service: string): Iterable<ServiceMember> {
     for (const node of childrenOf(this.#state.nodes.get(service))) {
       const member = this.#memberAt(node);
@@ -71,7 +74,7 @@ export class ServiceMembers {
       if (isInstance(node)) yield node.path;
   }
 
-  /** `service` is a path. The order is unspecified. */
+  /** Returns the suspects of the service at this path, in unspecified order. */
   suspects(service: string): SuspectInfo[] {
     const { suspects, nodes } = this.#state;
     return suspects.inService(service).map((row) => {
@@ -99,8 +102,8 @@ export class ServiceMembers {
   }
 
   /**
-   * The instances of a namespace that were written after `time` and are no suspects, by
-   * `addressKey`. It visits every instance, but parses only those.
+   * Returns the non-suspect instances of a namespace that were written after `time`, grouped by
+   * `addressKey`. It visits every instance but parses only the matching ones.
    */
   claimsSince(root: string, time: number): ReadonlyMap<string, readonly AddressClaim[]> {
     const { nodes, suspects } = this.#state;

@@ -1,7 +1,8 @@
 /**
- * Sessions, the ephemeral nodes they own, and the window of outcomes that makes requests exactly-once.
- * Invariant: the stored seqs are consecutive and end at lastSeq; rows inside the window are never evicted,
- * at its bounds new seqs are turned away instead.
+ * Sessions, the ephemeral nodes that they own, and the deduplication window of outcomes that makes
+ * requests exactly-once. Invariant: the stored sequence numbers are consecutive and end at
+ * `lastSeq`. Entries are never evicted from the window; when it is full, new requests are rejected
+ * instead.
  */
 
 import { Tally } from '../admission/fair-share.js';
@@ -27,13 +28,19 @@ interface WindowEntry extends StoredOutcome {
 
 export type SessionFields = Omit<SessionRow, 'table' | 'window'>;
 
-/** What has happened that a session keeps instances for nobody (`placeholder-sessions.ts`). Its position is written: append only. */
+/**
+ * Why a placeholder session exists: a restore from backup, or a session timeout
+ * (`placeholder-sessions.ts`). Append only, because the index is stored.
+ */
 const KEEPINGS = ['restore', 'loss'] as const;
 export type Keeping = (typeof KEEPINGS)[number];
 
 const HASH_BYTES = 32;
 
-/** What stands for the secret of a keeper: no secret has this hash, and each session another. */
+/**
+ * Returns the synthetic secret hash of a placeholder session. It is unique per session and is not
+ * the hash of any real secret.
+ */
 export function secretOfKeeper(id: SessionId, keeping: Keeping): Uint8Array {
   const hash = new Uint8Array(HASH_BYTES);
   hash[0] = KEEPINGS.indexOf(keeping);
@@ -42,7 +49,7 @@ export function secretOfKeeper(id: SessionId, keeping: Keeping): Uint8Array {
 }
 
 function keepingOf({ id, secretHash }: SessionFields): Keeping | undefined {
-  // Nearly all are told apart here.
+  // Fast path that rules out almost all real sessions.
   if (secretHash[1] !== 0 || secretHash[2] !== 0) return undefined;
   return KEEPINGS.find((keeping) => isEqual(secretHash, secretOfKeeper(id, keeping)));
 }
@@ -50,7 +57,7 @@ function keepingOf({ id, secretHash }: SessionFields): Keeping | undefined {
 export class SessionRecord extends PlainRow implements SessionFields {
   readonly id: SessionId;
   readonly secretHash: Uint8Array;
-  /** As it was asked for last. */
+  /** The session timeout that the client last requested. */
   timeoutMs: number;
   graceMs: number;
   readonly label: string;
@@ -59,19 +66,22 @@ export class SessionRecord extends PlainRow implements SessionFields {
   epoch: number;
   detached: boolean;
   lastSeq: number;
-  /** Revision of the latest sign of life that went through the log. */
+  /** The revision of the session's latest activity that went through the log. */
   lastRevision: Revision;
-  /** Through which it attached last. */
+  /** The member that the session last attached to. */
   member: MemberId;
   readonly namespace: string;
   readonly holder: string;
   identities: readonly string[];
   readonly ephemerals = new Set<NodeRecord>();
-  /** Set: it only keeps instances on the roll whose servers nobody has heard of. */
+  /** Set for a placeholder session, which only keeps suspect instances in the catalog. */
   readonly keeping: Keeping | undefined;
   readonly #window = new Fifo<WindowEntry>();
   #windowBytes = 0;
-  /** So many of the first entries are counted in the two sums below. */
+  /**
+   * The number of leading window entries whose hashes are included in `#windowHigh` and
+   * `#windowLow`.
+   */
   #hashed = 0;
   #windowHigh = 0;
   #windowLow = 0;
@@ -96,7 +106,10 @@ export class SessionRecord extends PlainRow implements SessionFields {
     this.keeping = keepingOf(fields);
   }
 
-  /** undefined: its window has gaps, or does not end at `lastSeq`. */
+  /**
+   * Builds a session from its row. Returns undefined if the window has gaps or does not end at
+   * `lastSeq`.
+   */
   static load({ window, ...fields }: SessionRow): SessionRecord | undefined {
     const session = new SessionRecord({ ...fields, secretHash: fields.secretHash.slice() });
     let expected = session.lastSeq - window.length;
@@ -124,20 +137,23 @@ export class SessionRecord extends PlainRow implements SessionFields {
     return this.#windowBytes >= SESSION_WINDOW_BYTES_MAX;
   }
 
-  /** The stored outcome of a seq at or below lastSeq; undefined when the client said it has it. */
+  /**
+   * Returns the stored outcome for a sequence number up to `lastSeq`, or undefined if the client
+   * has already acknowledged it.
+   */
   stored(seq: number): StoredOutcome | undefined {
     const position = this.windowCount - 1 - (this.lastSeq - seq);
     return position < 0 ? undefined : this.#window.at(position);
   }
 
-  /** Must be the next seq. */
+  /** Appends an outcome to the window. It must have the next sequence number. */
   store(stored: StoredOutcome): void {
     assert(stored.seq === this.lastSeq + 1, 'outcome stored out of order');
     this.#push(stored);
     this.lastSeq = stored.seq;
   }
 
-  /** Drops what lies below `ackedSeq`; a lower one than before changes nothing. */
+  /** Drops the outcomes below `ackedSeq`. A value lower than an earlier one has no effect. */
   trim(ackedSeq: number): void {
     const drop = Math.min(ackedSeq - 1 - this.lastSeq + this.windowCount, this.windowCount);
     for (let left = drop; left > 0; left--) this.#dropFirst();
@@ -152,7 +168,10 @@ export class SessionRecord extends PlainRow implements SessionFields {
     return { table: 'session', ...header, ...origin, window };
   }
 
-  /** The header's hash plus those of the stored outcomes, each hashed once. */
+  /**
+   * Computes the session's hash as the header's hash plus the hashes of the stored outcomes. Each
+   * outcome is hashed only once.
+   */
   override hashInto(hasher: RowHasher): void {
     for (; this.#hashed < this.#window.length; this.#hashed++) this.#hashEntry(hasher);
     hasher.writer.clear();
@@ -212,7 +231,10 @@ export class SessionTable {
     return this.#byId.values();
   }
 
-  /** The placeholder session of a suspect that timed out has no client, and is not counted. */
+  /**
+   * Counts the sessions in a namespace. Placeholder sessions of timed-out suspects have no client
+   * and are not counted.
+   */
   countIn(namespace: string): number {
     let count = 0;
     for (const session of this.#byId.values())
@@ -239,7 +261,10 @@ function secretKey(secretHash: Uint8Array): string {
   return String.fromCharCode(...secretHash);
 }
 
-/** What a stored outcome counts against the window: about what it takes in memory, the same on every member. */
+/**
+ * Returns the size charged to the window for an outcome. It approximates the memory use and is the
+ * same on every member.
+ */
 function outcomeBytes(outcome: Outcome): number {
   switch (outcome.type) {
     case 'refused':
@@ -259,7 +284,7 @@ function outcomeBytes(outcome: Outcome): number {
   }
 }
 
-/** Comparing what an attacker would like to guess: the time it takes says nothing about where it differs. */
+/** Compares two secrets in constant time, so that timing does not reveal where they differ. */
 export function isEqual(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length;
   for (let i = 0; i < a.length; i++) difference |= a[i]! ^ b[i]!;

@@ -1,7 +1,8 @@
 /**
- * The replicated state machine. Applying the same entries in the same order gives the same state, outcomes
- * and events on every member, whatever stands in them: refusals are outcomes, and nothing that an entry
- * holds makes apply throw (build rule R25). It reads no clock and awaits nothing.
+ * The replicated state machine. Applying the same entries in the same order yields the same state,
+ * outcomes and events on every member, whatever the entries contain. Rejections are ordinary
+ * outcomes, and no entry can make `apply` throw (build rule R25). It reads no clock and is fully
+ * synchronous.
  */
 
 import { placedFields } from '../codec/command-schemas.js';
@@ -41,35 +42,47 @@ export type { SessionChange } from './apply-context.js';
 export type { Reapable, SettingsView } from './view.js';
 
 export interface ApplyResult {
-  /** undefined: not the next request of its origin, so a no-op that answers nobody. */
+  /**
+   * The command's result. Undefined if the entry is not the next request from its origin, in which
+   * case it is a no-op without a response.
+   */
   readonly applied: Applied | undefined;
   readonly events: readonly TreeEvent[];
   readonly session?: SessionChange;
-  /** What the sender lacks by the rules of access, whether he was refused for it or not. */
+  /**
+   * The grant that the sender lacks under the access rules, whether or not the command was rejected
+   * for it.
+   */
   readonly lack?: string;
-  /** Registrations that it ended. */
+  /** The registrations that the entry ended. */
   readonly left?: readonly Leaving[];
 }
 
 /** Builds a tree from the rows of a checkpoint, in key order. */
 export interface TreeLoader {
   add(rows: Parameters<StateLoader['add']>[0]): void;
-  /** undefined when the rows do not make a state; compare `digest()` with the stored one besides. */
+  /**
+   * Returns the loaded tree, or undefined if the rows were damaged. The caller must also compare
+   * `digest()` with the stored digest.
+   */
   finish(): Tree | undefined;
 }
 
 export type Sender = Omit<Envelope, 'origin'>;
 
-/** It would be taken. */
+/** The dry-run result of a registration that would succeed. */
 export interface ClaimPreview {
   readonly type: 'claim';
-  /** The place of whoever has the id now. */
+  /** True if the registration would replace the current one with the same id. */
   readonly takesOver: boolean;
-  /** An operator's, which would be in force over the instance. */
+  /** The operator override that would apply to the instance, if any. */
   readonly override: Override | undefined;
 }
 
-/** Not of what the leader does by itself. */
+/**
+ * The origin for dry runs. Its request number is nonzero, so that it is authorized like a client
+ * request and not like a leader command.
+ */
 const A_MEMBERS = { member: asMemberId('0'.repeat(16)), boot: 0, number: 1 };
 const SKIPPED: ApplyResult = { applied: undefined, events: NO_EVENTS };
 
@@ -79,7 +92,7 @@ export class Tree extends TreeView {
     if (loaded === undefined) this.state.tracker.created(this.state.nodes.root);
   }
 
-  /** Of a new cluster. */
+  /** Creates the initial state of a new cluster at the given cluster version. */
   static founded(version: number, options: HistoryOptions): Tree {
     const tree = new Tree(options);
     tree.state.version.raise(version);
@@ -108,13 +121,19 @@ export class Tree extends TreeView {
     return this.#finish(applied, work);
   }
 
-  /** Why the rules of access would refuse it now. Changes nothing. */
+  /**
+   * Returns the denial with which the access rules would reject the command now, if any. It changes
+   * nothing.
+   */
   denial(body: CommandBody, sender: Sender): Refused | undefined {
     const work = this.#question(sender, 0);
     return permissionProblem(placedBody(body, work.root), work);
   }
 
-  /** What would come of a registration at that time, from somebody who opens a session for it. Changes nothing. */
+  /**
+   * Dry-runs a registration at the given time, as if the client had opened a session for it. It
+   * changes nothing.
+   */
   previewRegister(asked: Register, sender: Sender, time: number): Refused | ClaimPreview {
     const work = this.#question(sender, time);
     const body = placedBody(asked, work.root) as Register;
@@ -131,8 +150,8 @@ export class Tree extends TreeView {
   }
 
   /**
-   * An entry whose bytes are no command. With an envelope that could be read, its request is counted and
-   * refused, so that those behind it are not held up.
+   * Applies an entry that cannot be decoded as a command. If its envelope is readable, the request
+   * is counted and rejected, so that later requests are not blocked.
    */
   applyUndecodable(context: EntryContext, envelope?: Envelope): ApplyResult {
     this.advance(context.revision);
@@ -144,7 +163,7 @@ export class Tree extends TreeView {
     return this.#finish(answered ?? { outcome, revision: context.revision }, work);
   }
 
-  /** The members are others now: the state has no part in it, but for the audit. */
+  /** Applies a membership change. It affects the state only by adding an audit log entry. */
   reconfigure({ act }: Configuration, { revision, time }: EntryContext): void {
     this.advance(revision);
     if (act === undefined) return;
@@ -152,25 +171,31 @@ export class Tree extends TreeView {
     this.state.tracker.settle();
   }
 
-  /** It comes from a backup, and goes on from here in another history. */
+  /**
+   * Prepares a state restored from a backup to continue in a new cluster epoch, by ending all its
+   * sessions.
+   */
   restored(context: EntryContext): void {
     this.advance(context.revision);
     endAllSessions(this.state, context);
     this.state.tracker.settle();
   }
 
-  /** Entries that are no commands consume revisions too. */
+  /** Advances the revision. Log entries that are not commands also consume a revision. */
   advance(revision: Revision): void {
     assert(revision > this.state.revision, 'entries are applied in order, each once');
     this.state.revision = revision;
   }
 
-  /** Of the whole state, 16 hex digits: equal on members that hold the same. */
+  /**
+   * Returns the digest of the whole state as 16 hex digits. Members with the same state have the
+   * same digest.
+   */
   digest(): string {
     return this.state.tracker.digest.text();
   }
 
-  /** Freezes what changed since the last call, as of this revision. */
+  /** Freezes the rows that changed since the last call, as of the current revision. */
   takeDirty(): DirtyRows {
     return this.state.tracker.takeDirty(this.revision);
   }
@@ -179,7 +204,7 @@ export class Tree extends TreeView {
     return this.state.tracker.dirtyCount;
   }
 
-  /** Asserts every invariant; costs a walk over everything. */
+  /** Asserts all invariants. It walks the entire state, so it is expensive. */
   checkTree(): void {
     checkState(this.state);
   }
@@ -205,16 +230,17 @@ export class Tree extends TreeView {
   }
 }
 
-/** The state machine, as applied so far: another tree takes its place when the whole state was fetched anew. */
+/** Holds the current state machine. The tree is replaced when the member installs a snapshot. */
 export interface State {
   readonly tree: Tree;
 }
 
 /**
- * Whether a session's request is the one to apply now: order and exactly-once (contract 3). A request of an older
- * attachment, one already applied, or one ahead of a gap is answered here and changes nothing.
+ * Enforces ordering and exactly-once semantics for a session's request (contract 3). A request from
+ * an older attachment, a duplicate, or one that follows a gap is handled here and changes nothing.
  *
- * The answer when the body must not be applied; otherwise sets `work.session` and returns nothing.
+ * Returns the result if the body must not be applied. Otherwise sets `applyContext.session` and
+ * returns undefined.
  */
 function admit(work: Work, bodyHash: number): Applied | undefined {
   const { envelope, state } = work;
@@ -228,7 +254,10 @@ function admit(work: Work, bodyHash: number): Applied | undefined {
   return envelope.seq === 0 ? undefined : admitSeq(work, session, bodyHash);
 }
 
-/** After the body was applied. A session that ended with it has no window any more. */
+/**
+ * Stores a request's outcome in its session's deduplication window, unless the request ended the
+ * session.
+ */
 function storeOutcome(work: Work, bodyHash: number, outcome: Outcome): void {
   const { session, envelope, revision } = work;
   if (session === undefined || envelope.seq === 0 || session.isRemoved) return;
@@ -255,8 +284,8 @@ function turnAway(work: Work, outcome: Outcome): Applied {
 }
 
 /**
- * A command of a namespace as the state knows it: everything else works on full paths and names
- * (`model/namespace.ts`), whichever namespace it is of.
+ * Prefixes a command's paths and names with its namespace root. All later processing works on fully
+ * qualified paths and names (`model/namespace.ts`), regardless of namespace.
  */
 function placedBody(body: CommandBody, root: string): CommandBody {
   if (root === ROOT) return body;
@@ -272,7 +301,10 @@ function placedBody(body: CommandBody, root: string): CommandBody {
   }
 }
 
-/** What came of it, as the clients of that namespace know it. */
+/**
+ * Removes the namespace root from the paths in an outcome, so that it can be returned to the
+ * namespace's clients.
+ */
 function shownOutcome(outcome: Outcome, root: string): Outcome {
   if (root === ROOT) return outcome;
   switch (outcome.type) {
@@ -312,7 +344,7 @@ function placedOperation<Operation extends TransactOperation>(
   operation: Operation,
   root: string,
 ): Operation {
-  // The name of a node right below the root may be all suffix: "/" is not the root then.
+  // For a sequential create, the path "/" is a prefix for a child of the root, not the root itself.
   const isBegun = operation.kind === 'create' && operation.sequential;
   const path = isBegun ? root + operation.path : fullPath(root, operation.path);
   return { ...operation, path };

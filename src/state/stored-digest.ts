@@ -1,6 +1,6 @@
 /**
- * The digest of a state from its rows as they are stored, added up as they pass, without building the state.
- * Must say what `Tree.digest` says once these rows are loaded.
+ * Computes a state digest by streaming over encoded rows, without building the state. The result
+ * must equal `Tree.digest` after loading the same rows.
  */
 import { decodeRow, isNodeRow } from '../codec/row.js';
 import { Digest } from './dirty-tracking.js';
@@ -10,7 +10,10 @@ export class StoredDigest {
   readonly #digest = new Digest();
   #isBroken = false;
 
-  /** A session counts by its head and its outcomes one by one, everything else by its bytes: of nodes nothing else is read. */
+  /**
+   * Adds a row. A session is hashed as its header plus each stored outcome. All other rows are
+   * hashed as raw bytes, and node rows are not decoded at all.
+   */
   add(key: Uint8Array, value: Uint8Array): void {
     const isNode = isNodeRow({ key });
     const row = isNode ? undefined : decodeRow({ key, value });
@@ -20,7 +23,7 @@ export class StoredDigest {
     this.#digest.add(key, value);
   }
 
-  /** Empty when what was added makes no state. */
+  /** Returns the digest, or an empty string if any added row was malformed. */
   text(): string {
     return this.#isBroken ? '' : this.#digest.text();
   }

@@ -1,10 +1,10 @@
 /**
- * The table of suspects: instances that timed out within their service's suspect timeout. A row
- * holds what is needed to put the instance back into the catalog. Whether it is *listed* there is
- * the leader's decision (`server/leader/suspect-monitor.ts`).
+ * The table of suspects: instances that timed out and are still within their service's suspect
+ * timeout. A row holds everything needed to put the instance back into the catalog. The leader
+ * decides whether it is *listed* there (`server/leader/suspect-monitor.ts`).
  *
- * - After a session timeout, a listed suspect is a node of a placeholder session (`placeholder-sessions.ts`).
- *   An unlisted one has no node, like any instance that has left.
+ * - After a session timeout, a listed suspect is a node of a placeholder session
+ *   (`placeholder-sessions.ts`). An unlisted one has no node, like any deregistered instance.
  * - After a probe timeout, the node stays with its session. It is UP while listed, otherwise DOWN.
  */
 
@@ -49,7 +49,7 @@ export class SuspectTable {
     return this.#byService.keys();
   }
 
-  /** `service` is a path. The order differs between members. */
+  /** Returns the suspects of the service at this path. The order differs between members. */
   inService(service: string): SuspectRow[] {
     return [...(this.#byService.get(service) ?? [])].map(({ row }) => row);
   }
@@ -75,7 +75,7 @@ export class SuspectTable {
   }
 
   load(row: SuspectRow): TrackedRow {
-    // The data is a view on a slab or a checkpoint, which must not be retained for it.
+    // Copy the data, which is a view of a slab or checkpoint buffer that must not be kept alive.
     const record = new KeptRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
     this.#byPath.set(row.path, record);
     addTo(this.#byService, parentPath(row.path)!, record);
@@ -104,7 +104,10 @@ export class SuspectTable {
   }
 }
 
-/** Equal for instances at the same address and port in the same namespace. */
+/**
+ * Returns an index key that is equal for instances with the same address and port in the same
+ * namespace.
+ */
 export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
   const place = decodePlace(data);
   return place === undefined ? '' : `${rootAbove(path)} ${placeText(place)}`;

@@ -1,6 +1,6 @@
 /**
- * The tables of the replicated state, bundled, and the few changes that touch more than one of them.
- * Everything here but the history is the same on every member at the same revision.
+ * All tables of the replicated state, and the few mutations that span several of them. Everything
+ * here except the event history is identical on every member at the same revision.
  */
 import { encodedAuthor } from '../codec/author.js';
 import { ByteWriter } from '../codec/byte-buffer.js';
@@ -55,13 +55,13 @@ export const EMPTY_ROOT: NodeStat = {
   childCount: 0,
 };
 
-/** The data of a node, and who wrote them (`codec/author.ts`). */
+/** A node's data and its encoded author (`codec/author.ts`). */
 export interface Written {
   readonly data: Uint8Array;
   readonly author: Uint8Array;
 }
 
-/** Of the roots, until somebody writes there. */
+/** The initial content of a root node. */
 export const NOTHING: Written = { data: NO_DATA, author: encodedAuthor(NOBODY) };
 
 export interface Registrant {
@@ -85,7 +85,7 @@ export class TreeState {
   readonly rights = new Rights(this.tracker);
   readonly hidden: HiddenNodes = new HiddenNodes(this);
   readonly suspects = new SuspectTable(this.tracker);
-  /** All but nodes and sessions, by the names of their rows. */
+  /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
     origin: this.origins,
@@ -97,14 +97,14 @@ export class TreeState {
     rule: this.rights,
     suspect: this.suspects,
   };
-  /** Containers and ttl nodes: those that may go by themselves. */
+  /** The container and TTL nodes, which the leader may delete automatically. */
   readonly fading = new Set<NodeRecord>();
   readonly history: History;
-  /** Last applied. */
+  /** The revision of the last applied entry. */
   revision: Revision;
   readonly #head = new ByteWriter();
 
-  /** Of all nodes but the root: their paths and data, in characters and bytes. */
+  /** The total size of all nodes except the roots: path characters plus data bytes. */
   dataBytes = 0;
   ephemeralCount = 0;
 
@@ -114,21 +114,23 @@ export class TreeState {
     this.write(this.nodes.root, EMPTY_ROOT, NOTHING);
   }
 
-  /** The row of a node that is not linked yet. */
+  /** Writes the row of a node that is not linked into the tree yet. */
   write(node: NodeRecord, stat: NodeStat, { data, author }: Written): void {
     this.#head.clear();
     writeNodeHead({ stat, author, acl: node.access.entries, data }, this.#head);
     this.rows.put(node, this.#head.finish(), data);
   }
 
-  /** In place of what a linked node had; left out: its data are the same. */
+  /**
+   * Replaces the row of a linked node. If `content` is omitted, the data and author stay the same.
+   */
   rewrite(node: NodeRecord, stat: NodeStat, written?: Written): void {
     const { data, author } = written ?? { data: node.data, author: authorBytesOf(node) };
     this.#chargeMore(node, data.length);
     this.write(node, stat, { data, author });
   }
 
-  /** A linked node gets a row again that it had before. */
+  /** Restores an earlier row of a linked node. */
   putBack(node: NodeRecord, row: StoredRow): void {
     this.#chargeMore(node, dataLengthOf(row));
     this.rows.putBack(node, row);
@@ -139,7 +141,10 @@ export class TreeState {
     if (this.quotas.size > 0) this.quotas.charge(node, 0, length - node.dataLength);
   }
 
-  /** Of a namespace; it has its row. Every other one has a parent. */
+  /**
+   * Adds the root node of a namespace, whose row must already be written. Only roots have no
+   * parent.
+   */
   addRoot(node: NodeRecord): void {
     this.nodes.addRoot(node);
     this.access.hold(node.access);
@@ -151,7 +156,7 @@ export class TreeState {
     this.access.release(node.access, this.history.floor);
   }
 
-  /** A node that has its row. */
+  /** Links a node into the tree and updates all counters. Its row must already be written. */
   linkNode(node: NodeRecord): void {
     this.nodes.link(node);
     this.access.hold(node.access);
@@ -171,7 +176,7 @@ export class TreeState {
     if (this.quotas.size > 0) this.quotas.charge(node, -1, -node.dataLength);
   }
 
-  /** Of a linked node, whose row must follow. */
+  /** Sets the ACL of a linked node. The caller must then rewrite the node's row. */
   setAccess(node: NodeRecord, access: AccessList): void {
     this.access.hold(access);
     this.access.release(node.access, this.history.floor);
@@ -188,7 +193,7 @@ export class TreeState {
     this.sessions.remove(session);
   }
 
-  /** An ephemeral node gets the owner that its row names. */
+  /** Adds an ephemeral node to the session that its row names as the owner. */
   own(node: NodeRecord): void {
     if (node.owner === NO_SESSION) return;
     this.ephemeralCount++;
@@ -205,18 +210,22 @@ export class TreeState {
     return node.owner === NO_SESSION ? undefined : this.sessions.get(node.owner);
   }
 
-  /** What somebody has registered is his while his session lives, and he may still register there. */
+  /**
+   * Returns whether the client's session owns the instance at this path, and the client still has
+   * permission to register there.
+   */
   isOwnInstance({ identities, session }: Registrant, path: string): boolean {
     if (session === NO_SESSION || !isInstancePath(path)) return false;
     return this.nodes.get(path)?.owner === session && this.rights.may(identities, 'register', path);
   }
 
   /**
-   * Why somebody is not let into the namespace with this root: the same words whether it does not exist or is not for him.
+   * Returns an error message if the client may not use the namespace with this root. The message is
+   * the same whether the namespace does not exist or the client is not allowed in.
    */
   closedProblem(root: string, identities: readonly string[]): string | undefined {
     const { nodes, rights } = this;
-    // Most clusters have one: each request asks.
+    // Fast path for the common case of a single namespace. This check runs on every request.
     if (root === ROOT && nodes.rootCount === 0) return undefined;
     const isHome = identities.every((identity) => countsIn(root, identity));
     const isGuest = root === ROOT || rights.mode !== 'enforce' || rights.isKnown(identities, root);
@@ -233,8 +242,8 @@ function isFading(node: NodeRecord): boolean {
 type Draft<Row> = { -readonly [Name in keyof Row]: Row[Name] };
 
 /**
- * The cluster version as a row of the state: what may be written into log and state from here on. There is no row
- * while it is the first.
+ * The cluster version, stored as a row of the state. It determines which formats may be written to
+ * the log and the state. No row exists while the cluster is at the first version.
  */
 class ClusterVersion {
   #record: KeptRow<VersionRow> | undefined;
@@ -248,12 +257,12 @@ class ClusterVersion {
     return this.#record?.row.version ?? FIRST_VERSION;
   }
 
-  /** The next needs no operator. */
+  /** Whether the next version is enabled without an operator request. */
   get isAuto(): boolean {
     return this.#record?.row.isAuto ?? false;
   }
 
-  /** It never falls. */
+  /** Raises the cluster version. It never decreases. */
   raise(asked: number, isAuto = this.isAuto): void {
     const row: VersionRow = { table: 'version', version: Math.max(asked, this.current), isAuto };
     if (row.version === this.current && isAuto === this.isAuto) return;
@@ -273,8 +282,9 @@ class ClusterVersion {
 }
 
 /**
- * For each member that ever forwarded a request: its boot and the last of its numbers that was applied.
- * Apply accepts exactly the next number, so an entry that reaches the log twice counts once.
+ * Deduplicates forwarded requests. For each member that ever forwarded one, it stores the member's
+ * boot and its last applied request number. Only the next number is accepted, so an entry that
+ * reaches the log twice is applied once.
  */
 class OriginTable {
   readonly #byMember = new Map<MemberId, KeptRow<Draft<OriginRow>>>();
@@ -284,7 +294,7 @@ class OriginTable {
     this.#tracker = tracker;
   }
 
-  /** Whether this request is the next of its origin; if so it is counted. */
+  /** Returns whether this request is the next one from its origin, and records it if so. */
   accept({ member, boot, number }: Origin): boolean {
     if (number === 0) return true;
     const record = this.#byMember.get(member);

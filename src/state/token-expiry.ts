@@ -1,6 +1,6 @@
 /**
- * Decides which tokens are reported as expiring. Status, doctor, the web UI and the metric all use
- * this list. The rules are in docs/operations/access-control.md.
+ * Decides which tokens are reported as expiring. The status output, `rollcall doctor`, the web UI
+ * and the metric all use this list. The rules are in docs/operations/access-control.md.
  */
 import { EXPIRY_WARNING_MS, type ExpiringToken, type TokenRule } from '../model/access.js';
 import { namespaceOf } from '../model/namespace.js';
@@ -8,9 +8,11 @@ import { ROOT } from '../model/path.js';
 import type { TreeState } from './tables.js';
 
 const DAY_MS = 86_400_000;
-/** Tokens with at most this TTL are usually made for one job, and are meant to expire. */
+/** Tokens with at most this TTL are usually created for a single job and are meant to expire. */
 const SHORT_TTL_MS_MAX = DAY_MS;
-/** How long an expired token is still reported: it explains why its clients are rejected. */
+/**
+ * How long an expired token is still reported, because it explains why its clients are rejected.
+ */
 const EXPIRED_REPORT_MS = DAY_MS;
 
 /** The tokens of all namespaces that need a warning at wall time `now`, earliest expiry first. */
@@ -34,7 +36,10 @@ export function findExpiringTokens(
   return found.sort((a, b) => a.expiresAt - b.expiresAt);
 }
 
-/** Never in the first half of the TTL, so that a token that is rotated in time causes no warning. */
+/**
+ * Returns whether a token is due for an expiry warning. It never is in the first half of its TTL,
+ * so a token that is rotated on time causes no warning.
+ */
 function isDue({ expiresAt, ttlMs = Number.POSITIVE_INFINITY }: TokenRule, now: number): boolean {
   const leftMs = expiresAt - now;
   return leftMs <= Math.min(EXPIRY_WARNING_MS, ttlMs / 2) && leftMs > -EXPIRED_REPORT_MS;

@@ -1,10 +1,12 @@
 /**
- * Values that nodes had, until another took their place or the node went: replicated, and there when the node is long gone. Of each
- * path the last are kept, of all together a bounded number of bytes: past it the oldest goes of whatever takes most, which is a
- * folder at the top of the tree, or a whole namespace. So no program that makes and removes nodes all day pushes out what others
- * have set by hand.
+ * The value history: replicated old values of nodes that were overwritten or deleted, retained even
+ * after the node is gone. It keeps the latest values of each path, within a total size limit. Above
+ * that limit, it evicts the oldest value of the largest partition, which is a top-level subtree or
+ * a whole namespace. An application that constantly creates and deletes nodes therefore cannot
+ * evict values that users set elsewhere.
  *
- * Invariant: what goes follows from the rows alone, for a member that has loaded them must choose as all others do.
+ * Invariant: eviction depends only on the stored rows, because a member that loaded them from a
+ * checkpoint must evict the same values as all other members.
  */
 import type { ByteWriter } from '../codec/byte-buffer.js';
 import {
@@ -51,17 +53,17 @@ import {
   writeStoredRow,
 } from './row-store.js';
 
-/** That ended values. */
+/** The revision and time of a change that replaced values. */
 type Change = Pick<PastFacts, 'revision' | 'time'>;
 
-/** A value that has just ended. */
+/** A value that has just been overwritten or deleted. */
 export interface Ended extends Pick<PastFacts, 'path' | 'isDeleted' | 'by'> {
-  /** Of the node, as it stood. */
+  /** The node's row before the change. */
   readonly row: StoredRow;
 }
 
 export interface ChangesRequest {
-  /** 0: from the latest. */
+  /** Return only changes before this revision. 0 starts at the latest change. */
   readonly before: Revision;
   readonly limit: number;
   readonly isShown: (path: string) => boolean;
@@ -72,11 +74,14 @@ export interface ChangesPage {
   readonly more: boolean;
 }
 
-/** What all values of one path have in common. */
+/** The value history of one path. */
 interface PathPast {
   readonly path: string;
   readonly share: Share;
-  /** The oldest first. Made anew at each change: an array that grows has room for 17, which most paths never need. */
+  /**
+   * The path's old values, oldest first. The array is recreated on each change, because V8 grows an
+   * array to 17 slots, which most paths never need.
+   */
   records: readonly PastRecord[];
   bytes: number;
 }
@@ -114,7 +119,7 @@ export class PastRecord extends TrackedRow implements RowHolder {
     return this.slab.bytes;
   }
 
-  /** Somebody else overwrote it before it had stood for long. */
+  /** True if the value was overwritten by another actor shortly after it was written. */
   get isBrief(): boolean {
     return !hasStood(numberOf(this, 'modifyTime'), this.time);
   }
@@ -132,12 +137,12 @@ export class PastRecord extends TrackedRow implements RowHolder {
     writeStoredRow(this, writer);
   }
 
-  /** Revision of the change that wrote it. */
+  /** The revision of the change that wrote this value. */
   get wroteAt(): number {
     return numberOf(this, 'modifyRevision');
   }
 
-  /** That the node had when it ended. */
+  /** The node's ACL at the time the value was replaced. */
   get acl(): readonly AclEntry[] {
     return headOf(this).acl;
   }
@@ -148,12 +153,15 @@ export class PastRecord extends TrackedRow implements RowHolder {
   }
 }
 
-/** Whether a value was in use, whoever overwrites it. */
+/**
+ * Returns whether a value was current for long enough to be retained, regardless of which actor
+ * overwrites it.
+ */
 export function hasStood(modifyTime: number, time: number): boolean {
   return time - modifyTime >= PAST_STOOD_MS;
 }
 
-/** What stands in the row of a node, or stood there until `end`. */
+/** Decodes the value in a node's row. For an old value, `end` is the change that replaced it. */
 export function valueIn(row: StoredRow, end?: Replacement): NodeVersion {
   const { stat, author = NOBODY, acl } = headOf(row);
   const { modifyRevision, modifyTime, version } = stat;
@@ -170,14 +178,17 @@ function changeThatEnded(ended: readonly PastRecord[]): ShownAct {
   return { revision, time, action, subject, actor: by.actor, reason: by.reason };
 }
 
-/** What a value takes. */
+/** Returns the bytes charged for one value, including overhead. */
 function sizeOf(row: StoredRow): number {
   return PAST_VALUE_BYTES + bytesInSlab(row) + (row.large?.length ?? 0);
 }
 
-/** Records in the order in which their values ended. Those that went out of turn are among them until they are half of it. */
+/**
+ * A queue of records in the order in which their values were replaced. Records removed from the
+ * middle stay in the array until they make up half of it.
+ */
 class Line {
-  /** Undefined: before the oldest. */
+  /** The records. Slots before the oldest one are undefined. */
   #records: (PastRecord | undefined)[] = [];
   #head = 0;
   size = 0;
@@ -187,7 +198,10 @@ class Line {
     this.size++;
   }
 
-  /** One of them was removed: mostly the oldest, which is let go at once. */
+  /**
+   * Updates the queue after one of its records was removed. That is usually the oldest, which is
+   * released immediately.
+   */
   lost(): void {
     this.size--;
     const records = this.#records;
@@ -205,7 +219,10 @@ class Line {
     return this.#records.filter(isThere);
   }
 
-  /** Those that ended before a revision, the latest first; before 0 stands for all. */
+  /**
+   * Yields the records replaced before a revision, newest first. A `before` of 0 yields all of
+   * them.
+   */
   *latest(before: Revision): Iterable<PastRecord> {
     const records = this.#records;
     const isBefore = (record: PastRecord | undefined) =>
@@ -215,12 +232,15 @@ class Line {
   }
 }
 
-/** What a path takes beside its values. */
+/** Returns the bytes charged for a path in addition to its values. */
 function sizeOfPath({ path }: PathPast): number {
   return PAST_VALUE_BYTES + path.length;
 }
 
-/** The oldest, but for those that stood for long while there are many others. */
+/**
+ * Picks the path's oldest value for eviction, or its oldest short-lived value if it has too many of
+ * those.
+ */
 function surplusOf({ records }: PathPast): PastRecord {
   const brief = records.filter((record) => record.isBrief);
   return brief.length > PAST_BRIEF_PER_PATH_MAX ? brief[0]! : records[0]!;
@@ -230,7 +250,7 @@ function isThere(record: PastRecord | undefined): record is PastRecord {
   return record?.isRemoved === false;
 }
 
-/** What a folder at the top of the tree takes with all below it, or a whole namespace. */
+/** The value history and size of one top-level subtree or one whole namespace. */
 class Share implements Ranked {
   readonly name: string;
   readonly line = new Line();
@@ -242,7 +262,9 @@ class Share implements Ranked {
   }
 }
 
-/** Of those that take the same, the one with the oldest value. */
+/**
+ * Orders partitions for eviction: the largest first, and on a tie the one with the oldest value.
+ */
 function takesMore(a: Share, b: Share): boolean {
   if (a.bytes !== b.bytes) return a.bytes > b.bytes;
   const [x, y] = [a.line.oldest, b.line.oldest];
@@ -263,7 +285,7 @@ export class PastTable {
   readonly #line = new Line();
   readonly #rows = new RowStore();
   readonly #tracker: Tracker;
-  /** Of the value that ended last. */
+  /** The revision of the most recently replaced value. */
   #revision: Revision = NO_INDEX;
   #ordinal = 0;
   bytes = 0;
@@ -280,12 +302,15 @@ export class PastTable {
     return this.#line.all();
   }
 
-  /** The oldest first. */
+  /** Returns the old values of a path, oldest first. */
   of(path: string): readonly PastRecord[] {
     return this.#byPath.get(path)?.records ?? [];
   }
 
-  /** Of one change, which must not take too long: what is more than fits is not kept. */
+  /**
+   * Adds the values that one change replaced. To bound the apply time, values beyond the per-change
+   * size limit are skipped.
+   */
   add(all: readonly Ended[], change: Change): void {
     let left = PAST_CHANGE_BYTES_MAX;
     for (const ended of all) {
@@ -309,7 +334,7 @@ export class PastTable {
     this.#makeRoom(record.of);
   }
 
-  /** Rows come in the order in which their values ended. */
+  /** Adds a stored row. Rows must be loaded in the order in which their values were replaced. */
   load(row: PastRow): TrackedRow {
     const record = new PastRecord(this.#pathOf(row.path), row);
     this.#rows.load(record, row.node, dataLengthIn(row.node)!);
@@ -318,8 +343,8 @@ export class PastTable {
   }
 
   /**
-   * Changes that ended values which had stood for long, the latest first, each once: of one that ended many the uppermost path is
-   * named.
+   * Lists the changes that replaced long-lived values, newest first, one entry per change. A change
+   * that replaced several values is named after its topmost path.
    */
   changes({ before, limit, isShown }: ChangesRequest): ChangesPage {
     const entries: ShownAct[] = [];
@@ -357,14 +382,15 @@ export class PastTable {
     this.#shares.delete(share.name);
   }
 
-  /** A whole namespace goes. */
+  /** Removes the value history of a whole namespace. */
   removeNamespace(root: string): void {
     for (const record of this.#shares.get(root)?.line.all() ?? []) this.remove(record);
   }
 
   /**
-   * Many who write in turn would push out what stood for long, and pay for each time. Stamps stand still when a clock was set
-   * back, so this holds then too.
+   * Returns whether the path has recorded too many short-lived values recently. Without this limit,
+   * clients that write alternately would evict long-lived values and add a cost to every write. The
+   * limit also holds when the clock is set back, because timestamps then stand still.
    */
   #isCrowded(path: string, time: number): boolean {
     const brief = this.of(path).filter((record) => record.isBrief);

@@ -1,6 +1,6 @@
 /**
- * What the tree answers, as it stands: nodes, services, sessions, records, history. Nothing here changes
- * anything. Every list comes in bounded pages.
+ * The read-only query interface of the state machine: nodes, services, sessions, records and the
+ * event history. Every list is returned in bounded pages.
  */
 
 import { SERVICES_ROOT, servicePath } from '../codec/instance.js';
@@ -60,13 +60,13 @@ import { type ChangesRequest, valueIn } from './value-history.js';
 
 export interface SettingsView {
   readonly settings: ServiceSettings;
-  /** Of the service's node: for compare-and-set. */
+  /** The version of the service's node, for compare-and-set. */
   readonly version: number;
-  /** Of their latest change; 0: never set. */
+  /** The revision at which the settings last changed, or 0 if they were never set. */
   readonly revision: Revision;
 }
 
-/** A node that may go by itself, once the leader has seen it idle for long enough. */
+/** A node that the leader deletes once it has observed it idle for long enough. */
 export interface Reapable {
   readonly path: string;
   readonly kind: 'container' | 'ttl';
@@ -78,51 +78,54 @@ export interface Reapable {
 }
 
 export interface NamespaceView {
-  /** Empty: the default one. */
+  /** The namespace's name. Empty for the default namespace. */
   readonly name: string;
-  /** Besides its root. */
+  /** The number of nodes, excluding the namespace root. */
   readonly nodes: number;
   readonly sessions: number;
-  /** Of the whole of it; 0: no bound of that kind. */
+  /** The quota of the whole namespace. A limit of 0 means unlimited. */
   readonly limits: QuotaLimits;
 }
 
 const NO_LIMITS: QuotaLimits = { nodes: 0, bytes: 0 };
 
 export interface SessionsRequest {
-  /** Left out: the default one. */
+  /** The namespace whose sessions to list. Defaults to the default namespace. */
   readonly namespace?: string;
   readonly after: SessionId;
   readonly limit: number;
 }
 
 export interface PathsRequest {
-  /** The last path seen, or empty. */
+  /** The last path of the previous page, or empty for the first page. */
   readonly after: string;
   readonly limit: number;
-  /** The others are passed over: a page holds as many of these as it may. */
+  /** Filter for the paths to return. Skipped paths do not count against the page limit. */
   readonly isShown?: (path: string) => boolean;
 }
 
-/** A session that keeps suspects for nobody (`placeholder-sessions.ts`). */
+/**
+ * A placeholder session, which has no client and owns suspect instances
+ * (`placeholder-sessions.ts`).
+ */
 export interface KeeperView {
   readonly session: SessionId;
   readonly epoch: number;
   readonly lastRevision: Revision;
   readonly keeping: Keeping;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** When the placeholder was created, in Unix milliseconds by the leader's clock. */
   readonly since: number;
-  /** None: all were claimed. */
+  /** The paths of the instances that it owns. Empty once all have been reclaimed. */
   readonly paths: readonly string[];
 }
 
-/** Nobody changes them but the entries of the log. */
+/** The RBAC policy without its mutators. Only log entries may change it. */
 type RightsView = Omit<Rights, 'set' | 'remove' | 'removeAll' | 'load' | 'changed'>;
 
 export type TreeFigures = TreeView['figures'];
 
 const SCAN_BATCHES_MAX = 4096;
-/** What tells the length of each text in a list. */
+/** Size of the length prefix of each string in an encoded list. */
 const LENGTH_BYTES = 4;
 
 export class TreeView {
@@ -138,17 +141,20 @@ export class TreeView {
     return this.state.hidden;
   }
 
-  /** The last entry applied or passed over. */
+  /** The revision of the last entry that was applied or skipped. */
   get revision(): Revision {
     return this.state.revision;
   }
 
-  /** The cluster version: what may be written into log and state (`model/cluster-version.ts`). */
+  /**
+   * The cluster version, which determines the formats that may be written to the log and the state
+   * (`model/cluster-version.ts`).
+   */
   get version(): number {
     return this.state.version.current;
   }
 
-  /** It rises without an operator. */
+  /** Whether the cluster version is raised without an operator request. */
   get isVersionAuto(): boolean {
     return this.state.version.isAuto;
   }
@@ -158,14 +164,17 @@ export class TreeView {
     return node === undefined ? undefined : nodeOf(node, this.state);
   }
 
-  /** undefined: there is no such parent. */
+  /** Returns a page of a node's children, or undefined if the node does not exist. */
   children(path: string, request: ChildrenRequest & Reader): NodePage | 'denied' | undefined;
   children(path: string, request: ChildrenRequest): NodePage | undefined;
   children(path: string, request: ChildrenRequest): NodePage | 'denied' | undefined {
     return readChildren(this.state, path, request);
   }
 
-  /** In the order of `comparePaths`: parents first, a subtree in one piece. */
+  /**
+   * Returns a page of a subtree in `comparePaths` order: parents first, and each nested subtree
+   * contiguous.
+   */
   subtree(path: string, request: SubtreeRequest & Reader): NodePage | 'denied';
   subtree(path: string, request: SubtreeRequest): NodePage;
   subtree(path: string, request: SubtreeRequest): NodePage | 'denied' {
@@ -181,18 +190,24 @@ export class TreeView {
     return node?.stat;
   }
 
-  /** Of all children. */
+  /** Returns the names of all children of a node. */
   names(path: string): NameList {
     const children = this.state.nodes.get(path)?.children;
     return children === undefined ? NO_NAMES : children.names();
   }
 
-  /** Nodes below one, those excepted that a listing would not show; undefined: there is no such node. */
+  /**
+   * Counts the descendants of a node that a listing would return to this client. Returns undefined
+   * if the node does not exist.
+   */
   countBelow(path: string, reader: Reader): number | 'tooLarge' | undefined {
     return countBelow(this.state, path, reader);
   }
 
-  /** A session's ephemeral nodes whose paths begin so, in no order; undefined: more than one answer holds. */
+  /**
+   * Returns the paths of a session's ephemeral nodes that have this prefix, unordered. Returns
+   * undefined if they do not fit into one response.
+   */
   ephemeralsFrom(id: SessionId, prefix: string): readonly string[] | undefined {
     const paths: string[] = [];
     let bytes = 0;
@@ -209,7 +224,10 @@ export class TreeView {
     return this.state.nodes.size;
   }
 
-  /** undefined: there is no such service. What does not decode is as if unset. */
+  /**
+   * Returns a service's settings, or undefined if the service does not exist. Malformed settings
+   * are treated as unset.
+   */
   settings(service: string): SettingsView | undefined {
     const node = this.state.nodes.get(servicePath(service));
     if (node === undefined) return undefined;
@@ -224,7 +242,7 @@ export class TreeView {
     return session && infoOf(session);
   }
 
-  /** Open ones that this holder has (`admission/fair-share.ts`). */
+  /** Returns the number of open sessions charged to a quota key (`admission/fair-share.ts`). */
   sessionsOf(holder: string): number {
     return this.state.sessions.held.of(holder);
   }
@@ -238,7 +256,7 @@ export class TreeView {
     return findExpiringTokens(this.state, now);
   }
 
-  /** The session that owns the node, if it is that of a TTL registration. */
+  /** Returns the session that owns the node, if it belongs to a TTL registration. */
   ttlSessionAt(path: string): TtlSession | undefined {
     const node = this.state.nodes.get(path);
     const session = node && this.state.ownerOf(node);
@@ -251,7 +269,7 @@ export class TreeView {
     for (const session of this.state.sessions.values()) yield infoOf(session);
   }
 
-  /** Sessions that keep suspects for nobody. */
+  /** Yields the placeholder sessions, which own suspect instances and have no client. */
   *keepers(): Iterable<KeeperView> {
     const { keepers } = this.state.sessions;
     for (const { id, epoch, lastRevision, keeping, openedTime, ephemerals } of keepers) {
@@ -264,7 +282,10 @@ export class TreeView {
     return previewRule(this.state, root, change);
   }
 
-  /** Each session, and whether its owner has lost the right to something of it. They may come and go meanwhile. */
+  /**
+   * Yields each session and whether the policy revokes any part of it. Sessions may open and close
+   * during the iteration.
+   */
   reviews(time: number): Iterable<Review> {
     return reviewsOf(this.state, time);
   }
@@ -273,7 +294,10 @@ export class TreeView {
     return this.state.sessions.size;
   }
 
-  /** How much there is of everything; bytes are those of all paths and data. */
+  /**
+   * Counts of nodes, sessions, services and ephemeral nodes. `dataBytes` is the total size of all
+   * paths and data.
+   */
   get figures() {
     const { nodes, sessions, ephemeralCount, dataBytes } = this.state;
     const services = nodes.get(SERVICES_ROOT)?.childCount ?? 0;
@@ -281,13 +305,16 @@ export class TreeView {
     return { ...counts, ephemerals: ephemeralCount, dataBytes };
   }
 
-  /** Of that namespace. */
+  /** Returns a session's details if it belongs to the given namespace. */
   sessionInfo(id: SessionId, namespace = ''): SessionInfo | undefined {
     const session = this.state.sessions.get(id);
     return session?.namespace === namespace ? infoOf(session) : undefined;
   }
 
-  /** In the order of their ids: these rise, and the table is in the order of opening. */
+  /**
+   * Returns a page of sessions sorted by id. No sort is needed, because ids increase and the table
+   * is in insertion order.
+   */
   sessionInfos({ namespace = '', after, limit }: SessionsRequest) {
     const sessions: SessionInfo[] = [];
     for (const session of this.state.sessions.values()) {
@@ -299,8 +326,9 @@ export class TreeView {
   }
 
   /**
-   * Paths of a session's nodes in the order of `comparePaths`; `after` empty: from the first. It may own many more than a page:
-   * they are not all sorted.
+   * Returns a page of the paths of a session's nodes in `comparePaths` order. An empty `after`
+   * starts at the first. A session may own far more than one page, so only the candidates for this
+   * page are sorted.
    */
   ephemeralsPage(id: SessionId, { after, limit, isShown }: PathsRequest) {
     let paths: string[] = [];
@@ -318,19 +346,19 @@ export class TreeView {
     return { paths: paths.slice(0, limit), more: paths.length > limit };
   }
 
-  /** Registrations of a service that ended, or of one of its ids: oldest first. */
+  /** Returns the departures of a service, or of one of its instance ids, oldest first. */
   departures(service: string, id?: string): Departure[] {
     return this.state.departures.of(service, id);
   }
 
-  /** Those of all services after a revision that are on record, oldest first. */
+  /** Returns the recorded departures of all services after a revision, oldest first. */
   departuresSince(revision: Revision): Iterable<RecordedDeparture> {
     return this.state.departures.since(revision);
   }
 
   /**
-   * What stands at a path, whatever its list says, and what stood there before, the latest first: up to what they may not read by
-   * the list that it had.
+   * Returns the current value at a path, regardless of its ACL, followed by its old values, newest
+   * first. The list stops before the first old value whose ACL did not allow the client to read it.
    */
   valuesAt(path: string, { identities }: Reader): NodeVersion[] {
     const { nodes, rights } = this.state;
@@ -342,50 +370,56 @@ export class TreeView {
     return isAdmin ? shown : shown.map((value) => withShownAcl(value, identities));
   }
 
-  /** What stood there before, the latest first. Whoever may not read all of it is asked about by `valuesAt`. */
+  /**
+   * Returns the old values at a path, newest first, without ACL checks. Use `listVisibleValues` for
+   * clients that may not read all of them.
+   */
   pastOf(path: string): NodeVersion[] {
     const values = this.state.past.of(path).map((record) => record.value());
     return values.reverse();
   }
 
-  /** Of all paths. */
+  /** The number of values and the total size of the value history across all paths. */
   get pastFigures(): { readonly values: number; readonly bytes: number } {
     const { size, bytes } = this.state.past;
     return { values: size, bytes };
   }
 
-  /** Operators' acts before a revision, newest first; before 0 stands for all. */
+  /**
+   * Returns the audit log entries before a revision, newest first. A `before` of 0 starts at the
+   * newest entry.
+   */
   audit(request: AuditRequest) {
     return this.state.audit.page(request);
   }
 
-  /** Changes that ended values which are kept, the latest first. */
+  /** Returns the changes that replaced values retained in the value history, newest first. */
   changes(request: ChangesRequest) {
     return this.state.past.changes(request);
   }
 
-  /** In the order of "service/id". */
+  /** Returns a page of operator overrides, sorted by "service/id". */
   overridesPage(request: OverridesRequest) {
     return this.state.overrides.page(request);
   }
 
-  /** Those that end by themselves: for the leader to watch. */
+  /** Returns the overrides that have an expiry time, so that the leader can expire them. */
   timedOverrides(): Iterable<OverrideOf> {
     return this.state.overrides.timed();
   }
 
-  /** Where somebody comes from may decide what he may do. */
+  /** Whether any ACL or role binding makes permissions depend on the client's IP address. */
   get namesAddresses(): boolean {
     const { access, rights } = this.state;
     return access.namesAddresses || rights.namesAddresses;
   }
 
-  /** Why somebody is not let into the namespace with this root. */
+  /** Returns an error message if the client may not use the namespace with this root. */
   closedProblem(root: string, identities: readonly string[]): string | undefined {
     return this.state.closedProblem(root, identities);
   }
 
-  /** The default one first, then by name. */
+  /** Lists all namespaces: the default one first, then the others by name. */
   namespaces(): NamespaceView[] {
     const { nodes, sessions, quotas } = this.state;
     return [nodes.root, ...nodes.roots].map(({ path }) => {
@@ -399,7 +433,7 @@ export class TreeView {
     return this.state.quotas.usages();
   }
 
-  /** For the leader to watch; costs a look at containers and ttl nodes only. */
+  /** Yields the nodes that the leader may reap. It visits only container and TTL nodes. */
   *reapables(): Iterable<Reapable> {
     for (const node of this.state.fading) {
       if (!isReapable(node)) continue;
@@ -410,39 +444,47 @@ export class TreeView {
     }
   }
 
-  /** Last applied request of that boot; 0 while a boot (or a newer one) has not been seen. */
+  /**
+   * Returns the number of the last applied request from this boot of a member, or 0 if this is not
+   * the member's recorded boot.
+   */
   originNumber(member: MemberId, boot: number): number {
     const origin = this.state.origins.get(member);
     return origin?.boot === boot ? origin.number : 0;
   }
 
-  /** The latest boot of a member of which a request was applied; 0 when none was. */
+  /**
+   * Returns the latest boot of a member from which a request was applied, or 0 if there is none.
+   */
   originBoot(member: MemberId): number {
     return this.state.origins.get(member)?.boot ?? 0;
   }
 
-  /** The access list behind an event's or a node's id. */
+  /** Returns the ACL entries for the interned ACL id of an event or node. */
   acl(aclId: number): readonly AclEntry[] {
     return this.state.access.get(aclId)?.entries ?? [];
   }
 
-  /** Who may do what by his roles. */
+  /** The RBAC policy, for role-based permission checks. */
   get rights(): RightsView {
     return this.state.rights;
   }
 
-  /** Whether there is anything that somebody may not see: by a list of a node or of an event not long ago, or by roles. */
+  /**
+   * Whether any client may be denied reads: by the ACL of a node or a recent event, or by enforced
+   * roles.
+   */
   get isRestricted(): boolean {
     return this.state.access.size > 0 || this.state.rights.mode === 'enforce';
   }
 
-  /** The list of what stands there, and when that was made. */
+  /** Returns the ACL id and the creation revision of the node at a path. */
   accessAt(path: string): { readonly aclId: number; readonly since: Revision } | undefined {
     const node = this.state.nodes.get(path);
     return node && { aclId: node.access.id, since: node.createRevision };
   }
 
-  /** As it is shown to somebody; asked with READ or ADMIN. */
+  /** Returns a node's ACL as the client may see it. The client needs READ or ADMIN on the node. */
   aclOf(path: string, { identities }: Reader) {
     const node = this.state.nodes.get(path);
     if (node === undefined) return undefined;
@@ -452,8 +494,9 @@ export class TreeView {
   }
 
   /**
-   * Whether these identities have a permission (ZooKeeper's bits) under an access list, of a node in the namespace of
-   * `path`. A list that no node and no event of the history uses is forgotten, and permits nothing.
+   * Returns whether these identities have a permission (ZooKeeper's bits) under an ACL, for a node
+   * in the namespace of `path`. An ACL that no node and no retained event uses has been evicted,
+   * and permits nothing.
    */
   allows(aclId: number, permission: number, identities: readonly string[], path = ROOT): boolean {
     const list = this.state.access.get(aclId);
@@ -461,12 +504,15 @@ export class TreeView {
     return allows(list, permission, identities) || this.state.rights.isAdmin(identities, path);
   }
 
-  /** Whether he has registered it in his session, and may still do so. */
+  /**
+   * Returns whether the client registered this instance in its session and still has permission to
+   * do so.
+   */
   isOwnInstance(path: string, registrant: Registrant): boolean {
     return this.state.isOwnInstance(registrant, path);
   }
 
-  /** By roles and by its list. */
+  /** Returns whether both the client's roles and the node's ACL allow it to read the node. */
   mayRead(path: string, identities: readonly string[]): boolean {
     const { rights } = this.state;
     if (rights.mode === 'enforce' && !rights.may(identities, 'read', path)) return false;
@@ -474,8 +520,9 @@ export class TreeView {
   }
 
   /**
-   * Whether the node's own list lets them read it, or do something else. True for what does not exist: there is nothing to
-   * hide, and saying so is another's.
+   * Returns whether the node's ACL grants the permission (READ by default) or the client is an
+   * admin. Returns true for a missing node: there is nothing to hide, and the caller reports that
+   * it is missing.
    */
   isListedFor(path: string, identities: readonly string[], permission = READ): boolean {
     return (
@@ -484,21 +531,24 @@ export class TreeView {
     );
   }
 
-  /** The same without regard to admins, whom no list binds. */
+  /** Returns whether the node's ACL grants the permission, without the exception for admins. */
   isListedAlone(path: string, identities: readonly string[], permission: number): boolean {
     const node = this.state.nodes.get(path);
     const list = node && this.state.access.get(node.access.id);
     return node === undefined || (list !== undefined && allows(list, permission, identities));
   }
 
-  /** Whether its name may be told, where nobody asked for it by name: as a listing of its parent would. */
+  /**
+   * Returns whether a path may be revealed to a client that did not name it, as in search results.
+   * The client must be able to read both the node and its parent.
+   */
   mayFind(path: string, identities: readonly string[]): boolean {
     const parent = parentPath(path);
     if (parent !== undefined && !this.mayRead(parent, identities)) return false;
     return this.mayRead(path, identities);
   }
 
-  /** Matching events above `revision`, a bounded piece at a time. */
+  /** Returns one bounded page of the matching events above `revision`. */
   since(
     revision: Revision,
     matches: (event: TreeEvent) => boolean,
@@ -507,7 +557,7 @@ export class TreeView {
     return this.state.history.since(revision, matches, { now: this.revision, scanMax });
   }
 
-  /** History is complete above this revision. */
+  /** The event history contains all events above this revision. */
   get compactRevision(): Revision {
     return this.state.history.floor;
   }

@@ -1,8 +1,8 @@
 /**
- * The member's checkpoints: the current state directory, named by a pointer file, and at most one that is
- * being installed. The pointer moves only to a directory that was settled and verified. A log whose base
- * came with an installed snapshot names the directory it needs; a start that finds the pointer behind
- * completes the switch.
+ * The checkpoint store: the current state directory, named by a pointer file, and at most one
+ * directory that is being installed. The pointer only moves to a directory that has been flushed
+ * and verified. A log that starts from an installed snapshot names the directory that it needs, so
+ * if the pointer is behind at startup, the switch is completed then.
  */
 import { assert } from '../lib/assert.js';
 import type { Disk } from '../lib/environment.js';
@@ -21,14 +21,23 @@ export type { CheckpointMeta, Row, RowPage } from './state-database.js';
 
 export interface LoadedCheckpoint {
   readonly meta: CheckpointMeta;
-  /** Once, from the first to the last. The reader compares its digest with the one in `meta`. */
+  /**
+   * The rows in key order. They can be iterated only once. The reader must compare their digest
+   * with the one in `meta`.
+   */
   readonly rows: AsyncIterable<readonly Row[]>;
 }
 
-/** The last checkpoint held still for a member that lags; saves and later checkpoints do not touch it. */
+/**
+ * A consistent snapshot of the last checkpoint, for transfer to a lagging member. Later saves do
+ * not affect it.
+ */
 export type CheckpointSnapshot = StateView & { readonly meta: CheckpointMeta };
 
-/** The owner of the rows knows how to digest them, in order of their keys. */
+/**
+ * Computes the digest of checkpoint rows, which are added in key order. The state machine supplies
+ * the implementation.
+ */
 export interface RowDigest {
   add(rows: readonly Row[]): void;
   finish(): string;
@@ -37,7 +46,10 @@ export interface RowDigest {
 const POINTER_FILE = 'current-state.json';
 const NAME = /^state-(\d+)$/;
 
-/** `damage`: the state cannot be opened; it is set aside and the store is empty. */
+/**
+ * Opens the checkpoint store. If the state cannot be opened, it is quarantined, the store starts
+ * empty, and `damage` describes the error.
+ */
 export async function openCheckpointStore(
   disk: Disk,
   databases: StateDatabases,
@@ -97,13 +109,16 @@ async function freshName(databases: StateDatabases, behind: string | undefined):
   return `state-${Math.max(...numbers) + 1}`;
 }
 
-/** One of them was current, and nothing says which. */
+/**
+ * Quarantines all other state directories when the pointer file is damaged, because any of them may
+ * have been the current one.
+ */
 async function setOthersAside(databases: StateDatabases, keep: string | undefined): Promise<void> {
   const others = (await databases.list()).filter((name) => name !== keep);
   if (others.length > 0) await databases.setAside(others);
 }
 
-/** What a crash left of an install or a switch. */
+/** Removes the state directories that a crash left behind during an install or a switch. */
 async function removeOthers(databases: StateDatabases, keep: string): Promise<void> {
   for (const name of await databases.list()) {
     if (name !== keep && NAME.test(name)) await databases.remove(name);
@@ -115,7 +130,7 @@ interface Current {
   readonly database: StateDatabase;
 }
 
-/** Opened by `openCheckpointStore`. */
+/** Stores a member's checkpoints. Create it with `openCheckpointStore`. */
 export class CheckpointStore {
   readonly #disk: Disk;
   readonly #databases: StateDatabases;
@@ -128,12 +143,15 @@ export class CheckpointStore {
     this.#current = current;
   }
 
-  /** Name of the current directory. */
+  /** The name of the current state directory. */
   get directory(): string {
     return this.#current.directory;
   }
 
-  /** Rejects with `StateDamage` when there are rows and nothing says of what. */
+  /**
+   * Loads the current checkpoint, if any. Rejects with `StateDamage` if there are rows but no
+   * checkpoint metadata.
+   */
   async load(): Promise<LoadedCheckpoint | undefined> {
     const { database } = this.#current;
     const view = await database.view();
@@ -147,7 +165,10 @@ export class CheckpointStore {
     }
   }
 
-  /** What changed since the last one, and what the state is then. */
+  /**
+   * Durably saves an incremental checkpoint: the rows changed since the last one, and the new
+   * metadata.
+   */
   save(meta: CheckpointMeta, changes: RowSlices): Promise<void> {
     return this.#current.database.write(changes, { durable: true, meta });
   }
@@ -159,7 +180,10 @@ export class CheckpointStore {
     return undefined;
   }
 
-  /** At most one at a time. */
+  /**
+   * Starts installing a fetched checkpoint into a new directory. Only one install may run at a
+   * time.
+   */
   async beginInstall(meta: CheckpointMeta): Promise<Install> {
     assert(this.#install === undefined, 'one install at a time');
     const name = await freshName(this.#databases, this.directory);
@@ -173,7 +197,10 @@ export class CheckpointStore {
     return install;
   }
 
-  /** What is current must not be used: unless it is empty it is kept for a look later. The store is empty then. */
+  /**
+   * Quarantines the current state, which must not be used, and leaves the store empty. A non-empty
+   * state is kept for later inspection.
+   */
   async setAside(): Promise<void> {
     assert(this.#install === undefined, 'nothing is installed meanwhile');
     const old = this.#current;
@@ -209,7 +236,10 @@ export class CheckpointStore {
     await this.#databases.remove(old.directory);
   }
 
-  /** Once verified, the log may name it already, even if its reset failed: the next start decides. */
+  /**
+   * Aborts an install. A verified directory is kept, because the log may already refer to it even
+   * if the log reset failed. The next startup decides.
+   */
   async #abort(unfinished: Current, keep: boolean): Promise<void> {
     this.#install = undefined;
     await unfinished.database.close();
@@ -224,9 +254,12 @@ interface InstallHost {
   readonly abort: (options: { readonly keep: boolean }) => Promise<void>;
 }
 
-/** In this order: add…, finish, then the caller resets its log to `name`, then switchTo. */
+/**
+ * One checkpoint installation. Call `add` for all rows, then `finish`. The caller then resets its
+ * log to `name` and calls `switchTo`.
+ */
 export class Install {
-  /** The directory; `LogStore.reset` records it. */
+  /** The name of the new state directory. `LogStore.reset` records it. */
   readonly name: string;
   readonly #meta: CheckpointMeta;
   readonly #host: InstallHost;
@@ -244,8 +277,9 @@ export class Install {
   }
 
   /**
-   * Durable and read back; false when the digest is not the one announced. Without one nothing is read back: for a
-   * folder on which a member has yet to start, which reads all of it.
+   * Makes the checkpoint durable and verifies it by reading it back. Returns false if the digest
+   * differs from the announced one. Without `digest`, verification is skipped; this is for a data
+   * directory that a member will read in full when it first starts.
    */
   async finish(digest?: RowDigest): Promise<boolean> {
     assert(this.#phase === 'adding', 'an install ends once');

@@ -1,9 +1,11 @@
 /**
- * Puts new data in the place of a member's former, within one directory: where a disk is mounted on it, it can neither be
- * renamed nor replaced. The former data stay, in a folder of it.
+ * Crash-safe replacement of the contents of a member's data directory. The swap happens inside the
+ * directory, because a mount point can be neither renamed nor replaced. The old data is kept in a
+ * subdirectory.
  *
- * Invariant: whatever interrupts this, a member that starts there finds all of the old or all of the new. One rename decides,
- * that of `next-…`; whoever opens the directory completes what follows from it.
+ * Invariant: after any interruption, a member that starts here sees either all of the old data or
+ * all of the new data. The rename to `next-…` is the commit point; the next process to open the
+ * directory finishes the remaining steps.
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,29 +13,40 @@ import { syncDirectory } from '../lib/fs/atomic-write.js';
 import { PRIVATE_FOLDER } from '../lib/fs/directories.js';
 import { lockDirectory } from './lock.js';
 
-/** Whole, while the former data are moved away. */
+/** Prefix of the subdirectory that holds the complete new data while the old data is moved out. */
 const NEXT = 'next-';
-/** On its way into its place: the former data are away. */
+/**
+ * Prefix of the subdirectory whose files are being moved into the data directory. The old data has
+ * already been moved out.
+ */
 const ARRIVING = 'arriving-';
+/** Prefix of the subdirectory that keeps the old data after a swap. */
 const BEFORE = 'before-';
-/** Where somebody works who has not decided yet. */
+/** Prefix of scratch directories, in which new data is prepared before the swap is committed. */
 export const SCRATCH = 'unfinished-';
 
 const DATA = /^(?:identity|log|state|current-state|quarantine|damaged|owner)[-.]/;
 
-/** Whether a member keeps what is called so in its directory. All else is its operator's, and stays where it is. */
+/**
+ * Returns true if `name` is a file that the member stores in its data directory. All other files
+ * belong to the operator and are never moved.
+ */
 export function isData(name: string): boolean {
   return DATA.test(name);
 }
 
-/** What may stand in a directory that counts as empty: a new file system has its own folder, too. */
+/**
+ * Returns true if a data directory that contains `name` still counts as empty. For example, a new
+ * file system already contains `lost+found`.
+ */
 export function isNoContent(name: string): boolean {
   return name === 'lock' || name === 'lost+found' || /^(?:before|unfinished)-/.test(name);
 }
 
 /**
- * The directory must be locked. `made`: on the same file system. `stamp`: of now. Answers the folder of the former data, when
- * there were some.
+ * Replaces the member's data with the contents of `newDataDir`, which must be on the same file
+ * system. The caller must hold the directory lock. `timestamp` is the current time, for use in
+ * directory names. Returns the subdirectory that holds the old data, if there was any.
  */
 export async function replaceData(
   directory: string,
@@ -45,7 +58,10 @@ export async function replaceData(
   return complete(directory);
 }
 
-/** What was interrupted there is completed or removed. The directory must be locked. */
+/**
+ * Removes leftover scratch directories and finishes an interrupted swap. The caller must hold the
+ * directory lock.
+ */
 export async function settleDirectory(directory: string): Promise<void> {
   const names = await readdir(directory);
   for (const name of names.filter((each) => each.startsWith(SCRATCH)))
@@ -53,7 +69,10 @@ export async function settleDirectory(directory: string): Promise<void> {
   await complete(directory);
 }
 
-/** For whoever reads a directory on which no member runs. */
+/**
+ * Finishes an interrupted swap, if there is one, under a temporary lock. For tools that read a data
+ * directory while no member runs on it.
+ */
 export async function settleUnlocked(directory: string): Promise<void> {
   const names = await readdir(directory).catch(() => []);
   if (!names.some((name) => name.startsWith(NEXT)) && arrivingIn(names) === undefined) return;
@@ -80,7 +99,10 @@ function arrivingIn(names: readonly string[]): string | undefined {
   return names.find((name) => name.startsWith(ARRIVING));
 }
 
-/** Both directories are on disk when it resolves. */
+/**
+ * Moves the member's data files between two directories. Both directories are fsynced when the
+ * promise resolves.
+ */
 async function moveData(from: string, to: string): Promise<void> {
   const names = (await readdir(from)).filter(isData);
   if (names.length > 0) await mkdir(to, { recursive: true, mode: PRIVATE_FOLDER });

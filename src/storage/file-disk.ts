@@ -1,7 +1,8 @@
 /**
- * The disk port over one real directory. Writes go to explicit offsets, and files are opened so that the system answers a
- * write when it is on the disk, with a changed size: one trip through the thread pool for both. Names become durable only
- * with `syncDirectory`, an fsync of the directory. It retries nothing: a failed write is the caller's reason to stop.
+ * Implements `Disk` on a real directory. Writes go to explicit offsets. Files are opened with
+ * O_DSYNC, so a write returns only once the data and the new file size are on disk, and write plus
+ * sync cost one trip through the thread pool. File names become durable only after `syncDirectory`,
+ * which fsyncs the directory. Nothing is retried: the caller must stop after a failed write.
  */
 import { constants, write, writev } from 'node:fs';
 import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -10,12 +11,15 @@ import type { Disk, DiskFile } from '../lib/environment.js';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
 import { PRIVATE_FILE } from '../lib/fs/directories.js';
 
-/** Elsewhere the flag is missing, or promises less than a sync. */
+/**
+ * O_DSYNC is used only on Linux. On other platforms the flag is missing or weaker than an explicit
+ * sync.
+ */
 const WRITES_THROUGH = process.platform === 'linux';
 const EXISTING = constants.O_RDWR | (WRITES_THROUGH ? constants.O_DSYNC : 0);
 const CREATE = EXISTING | constants.O_CREAT | constants.O_TRUNC;
 
-/** The directory must exist. */
+/** Creates a `Disk` backed by `directory`, which must already exist. */
 export function createFileDisk(directory: string): Disk {
   const at = (name: string): string => join(directory, name);
   return {
@@ -46,7 +50,10 @@ class RealFile implements DiskFile {
     this.#handle = handle;
   }
 
-  /** The kernel may take less than it was given; the rest is offered again. */
+  /**
+   * Writes all parts durably at `offset`, continuing after short writes until every byte is
+   * written.
+   */
   async write(offset: number, parts: readonly Uint8Array[]): Promise<void> {
     let rest = parts.filter((part) => part.length > 0);
     let at = offset;
@@ -82,7 +89,10 @@ class RealFile implements DiskFile {
   }
 }
 
-/** Past the promises of Node's file handles, which cost a round of the log more than the rest of the call. */
+/**
+ * Writes with the callback API of `fs`. The promise API of Node's file handles would add more
+ * overhead to each log write than the rest of the call costs.
+ */
 function writeAt(fd: number, parts: readonly Uint8Array[], at: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const done = (error: Error | null, written: number): void =>

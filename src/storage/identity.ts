@@ -1,8 +1,9 @@
 /**
- * Who this data directory is. A member's id is minted once and never leaves its directory for another; an
- * *empty* directory is one without it. The boot number rises with every start and is durable before it is
- * used, so that messages of an earlier life can be told from those of this one. It follows the clock: an old copy of
- * the directory does not know how often the member was started since.
+ * The persistent identity of the member that owns a data directory. The member ID is generated once
+ * and is never moved to another directory; a directory without it counts as *empty*. The boot
+ * number increases on every start and is persisted before use, so that messages from an earlier
+ * boot can be distinguished from current ones. It is also derived from the clock, because an old
+ * copy of the directory does not know how many times the member has started since.
  */
 
 import type { Disk, Random } from '../lib/environment.js';
@@ -15,18 +16,24 @@ import { countField, fieldOf, readStoredJson, textField, writeStoredJson } from 
 
 export interface Identity {
   readonly memberId: MemberId;
-  /** Unset until the founders have met, or the cluster that this member joins has answered. */
+  /**
+   * The cluster epoch. Unset until the initial members have bootstrapped, or until the cluster that
+   * this member joins has responded.
+   */
   readonly history: History | undefined;
-  /** The configuration at index 0; without members for one that joins later. */
+  /** The Raft configuration at index 0. Empty for a member that joins an existing cluster. */
   readonly founders: Configuration;
-  /** The cluster version at index 0. Left out: the first. */
+  /** The cluster version at index 0. Defaults to the first version. */
   readonly version?: number | undefined;
   readonly boot: number;
-  /** Whose directory it is. Unset in tests alone. */
+  /** Name of the member that owns the directory. Unset only in tests. */
   readonly name?: string | undefined;
-  /** The cluster went on in this history without the member: it serves its own no more. */
+  /**
+   * Set if the cluster moved on to this newer epoch without the member. The member then no longer
+   * serves its own epoch.
+   */
   readonly endedBy?: History | undefined;
-  /** HOST:PORT at which the others reached its last life. */
+  /** The HOST:PORT at which peers reached this member during its last boot. */
   readonly peerAddress?: string | undefined;
 }
 
@@ -35,15 +42,16 @@ const MEMBER_ID_QUARTERS = 4;
 
 export const NO_MEMBERS: Configuration = { voters: [], learners: [] };
 
-/** 64 random bits: an id is never used twice. */
+/** Generates a member ID from 64 random bits, so that no ID is ever reused. */
 export function mintMemberId(random: Random): MemberId {
   const quarters = Array.from({ length: MEMBER_ID_QUARTERS }, () => random.below(0x10000));
   return asMemberId(quarters.map((part) => part.toString(16).padStart(4, '0')).join(''));
 }
 
 /**
- * `undefined` for an empty directory. A damaged identity cannot be guessed: it rejects with CORRUPT. One from before the first
- * release names no version, and rejects with OLDER_VERSION.
+ * Reads the identity file. Returns `undefined` for an empty data directory. Rejects with CORRUPT if
+ * the file is damaged, because an identity cannot be guessed. Rejects with OLDER_VERSION if the
+ * file has no version, which means that it predates the first release.
  */
 export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
   const stored = await readStoredJson(disk, FILE);
@@ -78,10 +86,16 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   });
 }
 
-/** In seconds since then, boots take four bytes of every command until 2031. */
+/**
+ * Origin of clock-based boot numbers. Counted in seconds from this date, a boot number takes four
+ * bytes in each command until 2031.
+ */
 const FIRST_BOOT_MS = Date.UTC(2023, 0);
 
-/** The next life of this member; durable when it resolves. */
+/**
+ * Increases the boot number for a new start of this member. The new identity is durable when the
+ * promise resolves.
+ */
 export async function nextBoot(disk: Disk, identity: Identity, nowMs = 0): Promise<Identity> {
   const bySeconds = Math.floor((nowMs - FIRST_BOOT_MS) / 1000);
   const next = { ...identity, boot: Math.max(identity.boot + 1, bySeconds) };

@@ -1,7 +1,8 @@
 /**
- * State directories in LevelDB. The description of the checkpoint is the row with the empty key, so that
- * rows and description change in one batch. Slices are copied into LevelDB's memory as they come; the write
- * itself, and reading, happen on LevelDB's threads. What is there already is verified before LevelDB opens it.
+ * Stores checkpoints of the state in LevelDB directories. The checkpoint metadata is the row with
+ * the empty key, so rows and metadata change atomically in one batch. Slices of rows are copied
+ * into LevelDB's memory as they arrive; the write itself and all reads run on LevelDB's threads.
+ * Existing files are verified before LevelDB opens them.
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,14 +30,17 @@ type View = ReturnType<Database['snapshot']>;
 
 const META_KEY = new Uint8Array(0);
 const FIRST_ROW_KEY = Uint8Array.of(0);
-/** Rows taken from LevelDB before others get a turn: about a millisecond. */
+/**
+ * Number of rows to read from LevelDB before yielding to the event loop (about one millisecond of
+ * work).
+ */
 const SLICE_ROWS = 1000;
 const ASIDE = 'damaged-';
 const STATE_ASIDE = `${ASIDE}state-`;
 const READ_AHEAD_BYTES = 256 * 1024;
 
 const MISSING_FILE = /No such file or directory|does not exist/;
-/** LevelDB's own words for files that contradict each other. */
+/** Error codes with which LevelDB reports inconsistent database files. */
 const DAMAGE_CODES: readonly unknown[] = ['LEVEL_CORRUPTION', 'LEVEL_INVALID_ARGUMENT'];
 
 export function createLevelDatabases(directory: string): StateDatabases {
@@ -65,12 +69,12 @@ export function createLevelDatabases(directory: string): StateDatabases {
 
 async function openLevel(path: string, mode: 'create' | 'existing'): Promise<Database> {
   if (mode === 'create') await makeDirectory(path, PRIVATE_FOLDER);
-  // Loaded with the first directory: members whose state is in memory do without.
+  // Import LevelDB lazily, so that members with in-memory state never load it.
   const { Level } = await import('level');
   try {
     if (mode === 'existing') await verifyLevelFiles(path);
     const database: Database = new Level(path, { keyEncoding: 'view', valueEncoding: 'view' });
-    // Not compressed: what is verified at a start has to be readable here.
+    // Disable compression, so that the verification at startup can parse the table blocks.
     await database.open({ createIfMissing: mode === 'create', compression: false });
     return database;
   } catch (error) {
@@ -88,7 +92,10 @@ function explain(path: string, error: unknown): Error {
   return new Error(`cannot open ${path}: ${cause?.message ?? error}`, { cause: error });
 }
 
-/** A missing file is an IO error to LevelDB, and only its text says which. */
+/**
+ * Returns true if a LevelDB error indicates corruption. LevelDB reports a missing file as a generic
+ * I/O error, so that case is detected from the message.
+ */
 function isDamage(error: unknown): boolean {
   const { code, message } = (error ?? {}) as {
     readonly code?: unknown;
@@ -166,8 +173,9 @@ class LevelStateDatabase implements StateDatabase {
   }
 
   /**
-   * LevelDB starts to move a large batch from its log to sorted files only at the next write; until then
-   * a start would have to read it all again.
+   * Rewrites the metadata row to trigger a flush. LevelDB starts to move a large batch from its log
+   * to sorted tables only on the next write; until then, a restart would have to replay the whole
+   * batch.
    */
   async #moveOutOfLog(meta: CheckpointMeta): Promise<void> {
     const again: BatchOperation<Database, Uint8Array, Uint8Array> = {
@@ -191,7 +199,7 @@ async function readPage(
   let bytes = 0;
   try {
     for (;;) {
-      // Many at once: a promise each would cost more than the rows.
+      // Read rows in batches, because one promise per row would cost more than the rows themselves.
       const slice = await iterator.nextv(SLICE_ROWS);
       if (slice.length === 0) return { rows, done: true };
       for (const row of slice) {

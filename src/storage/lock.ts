@@ -1,7 +1,7 @@
 /**
- * One process to a data directory. The lock is the one LevelDB keeps on an open database (fcntl, held by
- * the kernel for the process): it ends with the process however that ends, so it can never be stale. The
- * number of the holder stands beside it for the message only.
+ * Exclusive lock that allows only one process per data directory. It reuses the fcntl lock that
+ * LevelDB holds on an open database. The kernel releases that lock however the process exits, so it
+ * can never be stale. The holder's PID is stored next to it only for the error message.
  */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +15,10 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
-/** Rejects, naming the holder, when another process (or this one, before) holds the directory. */
+/**
+ * Locks a data directory. Rejects with the holder's PID if another process, or this one, already
+ * holds the lock.
+ */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const path = join(directory, 'lock');
   await makeDirectory(path, PRIVATE_FOLDER);
@@ -25,8 +28,9 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 }
 
 /**
- * The database is empty, so damage to it, by a power loss say, must not keep the member down. LevelDB
- * reads it only with the lock in hand, and the lock's own file stays.
+ * Opens the lock database, and recreates it if it is corrupt. The database is empty, so corruption
+ * (after a power loss, for example) must not prevent the member from starting. This is safe because
+ * LevelDB reads the database only while it holds the lock, and the LOCK file is never removed.
  */
 async function openOrRemake(path: string): Promise<Level> {
   try {
@@ -40,7 +44,7 @@ async function openOrRemake(path: string): Promise<Level> {
 }
 
 async function openDatabase(path: string): Promise<Level> {
-  // Loaded when a directory is there to lock: state in memory does without.
+  // Import LevelDB lazily, so that members with in-memory state never load it.
   const { Level } = await import('level');
   const database = new Level(path);
   await database.open();

@@ -1,13 +1,21 @@
 /**
- * The disk port in memory, with what goes wrong with a real one. A power loss keeps, loses or tears what was
- * not synced; names created, renamed or removed without `syncDirectory` may be back as they were; a failed
- * sync leaves bytes that can be read and never become durable; reads and writes may go astray as its
- * `faults` say. After `crash` or `kill` whoever held the disk is gone: none of its calls settles any more.
+ * In-memory implementation of `Disk`, with fault injection that models a real disk:
+ *
+ * - A power loss keeps, loses or tears each write that was not synced.
+ * - A create, rename or remove without `syncDirectory` may be undone by a power loss.
+ * - A failed sync leaves bytes that are readable but never become durable.
+ * - Reads can be corrupted and writes misdirected, as configured in `faults`.
+ *
+ * After `crash` or `kill`, pending calls and calls on old file handles never settle, as if their
+ * process had died.
  */
 import { assert } from '../lib/assert.js';
 import type { Disk, DiskFile, Random } from '../lib/environment.js';
 
-/** `sync`: the part of a write that makes it durable. */
+/**
+ * A disk operation that can be delayed or failed. `sync` is the part of a write that makes it
+ * durable.
+ */
 export type DiskOperation = keyof Disk | keyof DiskFile | 'sync';
 
 export interface DiskSpan {
@@ -16,18 +24,21 @@ export interface DiskSpan {
   readonly length: number;
 }
 
-/** Asked whenever it could strike. */
+/** Fault injection hooks. The disk calls them at every point where the fault could occur. */
 export interface DiskFaults {
-  /** An error makes that operation fail. A write that fails was done in part. */
+  /** Returns an error to make the operation fail. A failed write is still applied partially. */
   fail?(operation: DiskOperation, name: string): Error | undefined;
-  /** What a read gives in place of these bytes. */
+  /** Returns corrupted bytes for a read to return instead of the real ones. */
   misread?(span: DiskSpan, bytes: Uint8Array): Uint8Array | undefined;
-  /** Where the device puts these bytes while it says that all is well. */
+  /** Returns the wrong location for a misdirected write. The device still reports success. */
   misplace?(span: DiskSpan): WriteOffset | undefined;
 }
 
 export interface MemoryDiskOptions {
-  /** Decides when an operation completes; writes are torn by a crash from their call on. Default: at once. */
+  /**
+   * Controls when each operation completes; by default, immediately. A crash can tear a write at
+   * any time after it was called.
+   */
   readonly schedule?: (operation: DiskOperation, complete: () => void) => void;
   readonly faults?: DiskFaults;
 }
@@ -42,7 +53,7 @@ interface Opened {
 }
 
 export class MemoryDisk implements Disk {
-  /** From now on. */
+  /** The active fault injection hooks. Tests may replace them at any time. */
   faults: DiskFaults;
   readonly #schedule: (operation: DiskOperation, complete: () => void) => void;
   #seen: Names = new Map();
@@ -95,7 +106,10 @@ export class MemoryDisk implements Disk {
     });
   }
 
-  /** Power loss: every change not made durable is kept, lost or torn, as `random` says. */
+  /**
+   * Simulates a power loss. Each change that is not durable is kept, lost or torn, as chosen by
+   * `random`.
+   */
   crash(random: Random): void {
     this.#life++;
     for (const change of this.#pendingNames) if (random.below(2) === 0) change(this.#durable);
@@ -104,7 +118,7 @@ export class MemoryDisk implements Disk {
     this.#seen = new Map(this.#durable);
   }
 
-  /** What the next start would find if the power went now; this one stays as it is. */
+  /** Returns a copy of the disk as it would be after a power loss now. This disk is unchanged. */
   afterPowerLoss(random: Random): MemoryDisk {
     const names = new Map(this.#durable);
     for (const change of this.#pendingNames) if (random.below(2) === 0) change(names);
@@ -114,31 +128,34 @@ export class MemoryDisk implements Disk {
     return disk;
   }
 
-  /** The process died, the machine did not: everything written stays, as far as the device told the truth. */
+  /**
+   * Simulates a process crash without a power loss. All writes survive, except those that the
+   * device misdirected.
+   */
   kill(): void {
     this.#life++;
     for (const file of this.#files()) file.evict();
   }
 
-  /** What there is for the next reader, in order. */
+  /** The sorted names of the files that are currently visible. */
   get names(): string[] {
     return [...this.#seen.keys()].sort();
   }
 
-  /** What a file holds, as the next reader would see it. */
+  /** Returns the content of a file as a reader would currently see it. */
   contents(name: string): Uint8Array {
     const file = this.#find(name);
     return file.read(0, file.size);
   }
 
-  /** Changes a file behind its owner's back, durably: for damage. */
+  /** Durably replaces a file's content outside the normal API, to simulate corruption. */
   overwrite(name: string, bytes: Uint8Array): void {
     const file = MemoryFile.holding(bytes);
     this.#seen.set(name, file);
     this.#durable.set(name, file);
   }
 
-  /** Deletes a file behind its owner's back, durably. */
+  /** Durably deletes a file outside the normal API, to simulate data loss. */
   lose(name: string): void {
     this.#seen.delete(name);
     this.#durable.delete(name);
@@ -148,7 +165,10 @@ export class MemoryDisk implements Disk {
     return new Set([...this.#durable.values(), ...this.#seen.values()]);
   }
 
-  /** A file that is there is emptied; its name stays the name of the same file. */
+  /**
+   * Creates a file. An existing file is truncated instead, and its name keeps referring to the same
+   * file object.
+   */
   #create(name: string): MemoryFile {
     const old = this.#seen.get(name);
     if (old !== undefined) {
@@ -192,7 +212,10 @@ export class MemoryDisk implements Disk {
     return this.faults.misread?.(span, bytes) ?? bytes;
   }
 
-  /** Into the page cache, then onto the device: each may fail, and a crash may come between. */
+  /**
+   * Writes to the page cache and then syncs to the device. Either step can fail, and a crash can
+   * occur between them.
+   */
   async #write(opened: Opened, offset: number, bytes: Uint8Array): Promise<void> {
     await this.#put(opened, offset, bytes);
     await this.#sync(opened);
@@ -247,7 +270,10 @@ export class MemoryDisk implements Disk {
   }
 }
 
-/** As far as sectors go that are written whole: no device and no file system stops in the middle of one. */
+/**
+ * Shortens a partial write so that it ends on a sector boundary, because devices and file systems
+ * write sectors atomically.
+ */
 function wholeSectors(offset: number, length: number): number {
   return Math.max(0, length - ((offset + length) % SECTOR_BYTES));
 }
@@ -267,21 +293,21 @@ function fileError(code: string, name: string): Error {
   return Object.assign(new Error(`${code}: ${name}`), { code });
 }
 
-/** What a device writes as a whole. */
+/** Size of a sector, the unit that a device writes atomically. */
 const SECTOR_BYTES = 512;
 
 type Change =
   | { readonly type: 'write'; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly type: 'truncate'; readonly length: number };
 
-/** Where the device puts a write. */
+/** The offset at which a misdirected write lands, or `nowhere` if the device drops it. */
 export type WriteOffset = number | 'nowhere';
 
 interface PendingChange {
   change: Change;
-  /** Somewhere else than it says. */
+  /** Where the device actually puts this write, if it is misdirected. */
   readonly place: WriteOffset | undefined;
-  /** A sync failed over it: no later sync makes it durable. */
+  /** Whether a sync that covered this change failed. If so, no later sync makes it durable. */
   isLost: boolean;
 }
 
@@ -322,10 +348,13 @@ class Content {
 }
 
 /**
- * One file of a disk in memory: what its readers see, what would be there after a power loss, and the
- * changes between the two. A device may lie about a write: it says that it is durable, and the bytes are at
- * another place or nowhere. The lie is seen once the page cache is gone, and only a later write that did
- * become durable makes it stand: a lie about the very last one is what nothing on the disk could tell.
+ * One file of the in-memory disk. It tracks the visible content, the durable content, and the
+ * pending changes between the two.
+ *
+ * A write can be misdirected: the device reports it as durable but puts the bytes elsewhere or
+ * nowhere. The damage becomes visible once the page cache is dropped. It takes effect only if a
+ * later write becomes durable, because nothing on the disk could reveal that the very last write
+ * was misdirected.
  */
 class MemoryFile {
   readonly #seen = new Content();
@@ -341,7 +370,7 @@ class MemoryFile {
     return file;
   }
 
-  /** What would be there after a power loss now; this one stays as it is. */
+  /** Returns a copy of the file as it would be after a power loss now. This file is unchanged. */
   afterPowerLoss(random: Random): MemoryFile {
     const file = new MemoryFile();
     file.#durable.copyFrom(this.#durable);
@@ -364,13 +393,14 @@ class MemoryFile {
     this.#pending.push({ change, place, isLost: false });
   }
 
-  /** What a sync that begins now would cover. */
+  /** Starts a sync that covers the changes pending at this moment. */
   begin(): FileSync {
     const covered = new Set(this.#pending);
     return {
       succeed: () => {
         for (const pending of covered) if (!pending.isLost) this.#keep(pending);
-        // What an earlier sync lost does not come over what is durable since.
+        // Drop the covered changes, including those lost by an earlier sync, so that they cannot
+        // overwrite newer durable data.
         this.#pending = this.#pending.filter((one) => !covered.has(one));
       },
       fail: () => {
@@ -379,7 +409,9 @@ class MemoryFile {
     };
   }
 
-  /** The process is gone, the machine is not: what the page cache alone holds may be dropped from it. */
+  /**
+   * Simulates dropping the page cache after a process crash, which exposes any misdirected writes.
+   */
   evict(): void {
     this.#takeBack();
     if (!this.#isFalse) return;
@@ -388,7 +420,7 @@ class MemoryFile {
     for (const { change } of this.#pending) this.#seen.apply(change);
   }
 
-  /** Power loss: every change that is not durable is kept, lost or torn. */
+  /** Simulates a power loss. Each change that is not durable is kept, lost or torn. */
   settle(random: Random): void {
     this.#takeBack();
     for (const { change } of this.#pending) {
@@ -407,7 +439,10 @@ class MemoryFile {
     else this.#lie = pending;
   }
 
-  /** What an earlier sync failed over never comes back where something newer became durable. */
+  /**
+   * Ensures that a change lost by a failed sync cannot reappear over the range where `newer` has
+   * become durable.
+   */
   #outdo(newer: PendingChange): void {
     const at = this.#pending.indexOf(newer);
     this.#pending = this.#pending.filter((one, i) => {
@@ -418,7 +453,9 @@ class MemoryFile {
     });
   }
 
-  /** Something came behind it: from now on it is one. */
+  /**
+   * Makes the pending misdirected write take effect, now that a later change has become durable.
+   */
   #tell(): void {
     const lie = this.#lie;
     this.#lie = undefined;
@@ -452,7 +489,10 @@ function outdone({ offset, bytes }: Write, newer: Change): Write {
   return { type: 'write', offset, bytes: both };
 }
 
-/** Of four writes one is kept, one is lost, one is torn, and of one only the new size of its file is kept. */
+/**
+ * Applies a write interrupted by a power loss. With equal probability it is kept, lost, torn, or
+ * only extends the file size.
+ */
 function settleWrite(content: Content, write: Write, random: Random): void {
   const end = write.offset + write.bytes.length;
   const fate = random.below(4);
@@ -461,7 +501,7 @@ function settleWrite(content: Content, write: Write, random: Random): void {
   if (fate === 3 && end > content.size) content.resize(end);
 }
 
-/** Each of its sectors for itself. */
+/** Applies a torn write: each of its sectors is independently kept or lost. */
 function tear(content: Content, { offset, bytes }: Write, random: Random): void {
   let start = 0;
   while (start < bytes.length) {

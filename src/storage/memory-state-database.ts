@@ -1,7 +1,8 @@
 /**
- * State directories in memory, as they behave through a power loss: durable batches stay, of the others a
- * prefix does, and whoever held a directory before the crash gets no answer any more. The description of
- * the checkpoint is the row with the empty key, as bytes, so that tests can damage it too.
+ * In-memory implementation of `StateDatabases` that models a power loss. Durable batches survive, a
+ * prefix of the other batches survives, and calls on a database opened before the crash never
+ * settle. The checkpoint metadata is stored as bytes in the row with the empty key, so that tests
+ * can corrupt it too.
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/environment.js';
@@ -21,23 +22,28 @@ import {
 
 export type StateOperation = keyof StateDatabases | keyof StateDatabase;
 
-/** Asked whenever it could strike. */
+/** Fault injection hooks. The database calls them at every point where the fault could occur. */
 export interface StateFaults {
-  /** An error makes that operation fail. What a failed write brought may be there all the same. */
+  /**
+   * Returns an error to make the operation fail. The rows of a failed write may still have been
+   * stored.
+   */
   fail?(operation: StateOperation, name: string): Error | undefined;
-  /** What a reader of these rows gets in their place. */
+  /** Returns corrupted rows for a read to return instead of the real ones. */
   misread?(name: string, rows: readonly Row[]): readonly Row[] | undefined;
 }
 
 export interface MemoryStateOptions {
-  /** Decides when an operation completes. Default: at once. */
+  /** Controls when each operation completes. By default, operations complete immediately. */
   readonly schedule?: (operation: StateOperation, complete: () => void) => void;
 }
 
 const SLICE_ROWS = 1000;
 const META_KEY = '';
 
-/** Rows by the text of their key, one character a byte, so that text order is byte order. */
+/**
+ * A table of rows, indexed by their key as a Latin-1 string so that string order equals byte order.
+ */
 class Image {
   readonly #rows = new Map<string, Row>();
   #sorted: readonly string[] | undefined;
@@ -58,7 +64,7 @@ class Image {
     this.#sorted = undefined;
   }
 
-  /** The description first, if there is one. */
+  /** Returns all rows in key order. The metadata row, if present, comes first. */
   all(): Row[] {
     this.#sorted ??= [...this.#rows.keys()].sort();
     return this.#sorted.map((key) => this.#rows.get(key)!);
@@ -70,7 +76,7 @@ class Image {
 }
 
 interface PendingBatch {
-  /** The description among the rows. */
+  /** The rows to put and delete, including the metadata row. */
   readonly batch: RowSlice;
   isSeen: boolean;
 }
@@ -83,7 +89,7 @@ interface Directory {
 }
 
 export class MemoryStateDatabases implements StateDatabases {
-  /** From now on. */
+  /** The active fault injection hooks. Tests may replace them at any time. */
   faults: StateFaults = {};
   readonly #options: MemoryStateOptions;
   readonly #directories = new Map<string, Directory>();
@@ -132,29 +138,38 @@ export class MemoryStateDatabases implements StateDatabases {
     }
   }
 
-  /** The process died, the machine did not: what was written stays, what was being written does not. */
+  /**
+   * Simulates a process crash without a power loss. Completed writes survive, and writes in
+   * progress are lost.
+   */
   kill(): void {
     this.#life++;
     for (const directory of this.#directories.values())
       directory.pending = directory.pending.filter(({ isSeen }) => isSeen);
   }
 
-  /** What there is for the next reader, in order. */
+  /** The sorted names of the state directories that currently exist. */
   get names(): string[] {
     return [...this.#directories.keys()].sort();
   }
 
-  /** What is in a directory as the next reader would see it; the row with the empty key describes it. */
+  /**
+   * Returns a directory's rows as a reader would currently see them. The row with the empty key
+   * holds the checkpoint metadata.
+   */
   contents(name: string): Row[] {
     return this.#find(name).seen.all();
   }
 
-  /** Changes a directory behind its owner's back, durably: for damage. Who has it open keeps what it opened. */
+  /**
+   * Durably replaces a directory's rows outside the normal API, to simulate corruption. A database
+   * that is already open keeps the old rows.
+   */
   overwrite(name: string, rows: readonly Row[]): void {
     this.#directories.set(name, directoryOf(rows));
   }
 
-  /** Makes a directory one that cannot be opened. */
+  /** Marks a directory as corrupt, so that opening it fails. */
   damage(name: string): void {
     this.#find(name).isDamaged = true;
   }
@@ -233,7 +248,7 @@ class MemoryStateDatabase implements StateDatabase {
   }
 }
 
-/** A directory that is opened again has all that is seen of it on disk. */
+/** Makes all completed writes of a directory durable, as reopening a real database does. */
 function flush(directory: Directory): void {
   for (const { batch, isSeen } of directory.pending) if (isSeen) directory.durable.apply(batch);
   directory.pending = directory.pending.filter(({ isSeen }) => !isSeen);

@@ -1,8 +1,12 @@
 /**
- * Opens what a member keeps on disk, in the only right order: the lock, who it is, and, once it knows its
- * cluster, log and checkpoints together. It brings the two in line: a state that is ahead of the log
- * becomes the log's base; a log that begins behind a missing state is reported, since the entries between
- * are gone. A member whose state is no good starts over with nothing, in quarantine.
+ * Opens a member's storage in the required order: first the directory lock, then the identity, and,
+ * once the cluster is known, the log and checkpoints together. It then reconciles the log with the
+ * checkpoint:
+ *
+ * - A checkpoint that is ahead of the log becomes the log's base.
+ * - A log that starts after the checkpoint is reported as damage, because the entries in between
+ *   are gone.
+ * - A member whose state is unusable starts over empty, in quarantine.
  */
 
 import { randomInt } from 'node:crypto';
@@ -43,15 +47,24 @@ export interface OpenedLog {
   readonly log: LogStore;
   readonly recovered: RecoveredLog;
   readonly checkpoints: CheckpointStore;
-  /** What `checkpoints.load` will give; undefined when there is none. */
+  /**
+   * Metadata of the checkpoint that `checkpoints.load` will return, or undefined if there is no
+   * checkpoint.
+   */
   readonly checkpoint: CheckpointMeta | undefined;
   /** The cluster version at index 0. */
   readonly firstVersion: number;
-  /** The state cannot be had from this disk: why. A snapshot must be installed before anything is applied. */
+  /**
+   * If set, the reason why the state cannot be restored from this disk. The member must then
+   * install a snapshot before it applies any entry.
+   */
   readonly stateDamage: string | undefined;
 }
 
-/** Not guessable; for everything on disk that must be unique or unforgeable. */
+/**
+ * Returns a cryptographically secure `Random`, for on-disk values that must be unique or
+ * unforgeable.
+ */
 export function createCryptoRandom(): Random {
   return { below: (bound) => randomInt(bound) };
 }
@@ -75,7 +88,10 @@ export async function openStorage(
   }
 }
 
-/** The same over disks in memory, which outlive it: what a crash left is found by the next call. */
+/**
+ * Opens storage on in-memory disks. The disks outlive the storage, so the next call finds whatever
+ * a simulated crash left behind.
+ */
 export function openMemoryStorage(options: MemoryStorageOptions): Promise<MemberStorage> {
   return MemberStorage.open(options, async () => {});
 }
@@ -106,12 +122,18 @@ export class MemberStorage {
     this.#identity = identity;
   }
 
-  /** With the boot number of this life; undefined when the directory is empty. */
+  /**
+   * The member's identity, with the number of the current boot. Undefined if the data directory is
+   * empty.
+   */
   get identity(): Identity | undefined {
     return this.#identity;
   }
 
-  /** Durable when it resolves. For an empty directory, and again when the cluster's id is known. */
+  /**
+   * Writes the identity and resolves when it is durable. Called once for an empty directory, and
+   * again when the cluster ID is known.
+   */
   async writeIdentity(identity: Identity): Promise<Identity> {
     const known = this.#identity;
     assert(known === undefined || known.memberId === identity.memberId, 'an id is minted once');
@@ -120,7 +142,10 @@ export class MemberStorage {
     return identity;
   }
 
-  /** Once, and only when the identity names its cluster. */
+  /**
+   * Opens and recovers the log and the checkpoints. Call it only once, and only after the identity
+   * includes its cluster.
+   */
   async openLog(): Promise<OpenedLog> {
     const { memberId, history, founders, version = FIRST_VERSION } = this.#identity ?? {};
     assert(this.#opened === undefined, 'a log is opened once');
@@ -144,8 +169,8 @@ export class MemberStorage {
   }
 
   /**
-   * The state that was opened is no good: it and the log are set aside, and both begin empty. The record first: whoever
-   * opens what stands behind it finds both begun anew.
+   * Discards an unusable state: the state and the log are moved aside, and both start empty. The
+   * quarantine record is written first, so that any later open, even after a crash, resets both.
    */
   async startOver(reason: string): Promise<OpenedLog> {
     const opened = this.#opened;
@@ -184,8 +209,9 @@ async function align(
 }
 
 /**
- * The log has nothing at or behind the state. What was applied is committed, so the state stands for it;
- * but a log that has not even seen the state's term has lost its end, and perhaps a vote with it.
+ * Restarts the log at a checkpoint that is ahead of its last entry. That is safe because applied
+ * entries are committed, so the checkpoint replaces them. However, if the log has not even recorded
+ * the checkpoint's term, it has lost its tail and possibly a vote, and the member is quarantined.
  */
 async function beginAt(
   opened: { readonly log: LogStore; readonly recovered: RecoveredLog },

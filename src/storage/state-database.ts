@@ -1,7 +1,8 @@
 /**
- * The port below the checkpoint store: one directory of sorted rows, changed by atomic batches, and a
- * place where such directories are made, listed and removed. A crash leaves a directory as after some
- * completed batch; `settle` makes sure that it is the last one.
+ * The storage interfaces under the checkpoint store. `StateDatabase` is one directory of sorted
+ * rows that is changed by atomic batches, and `StateDatabases` creates, lists and removes such
+ * directories. After a crash, a directory reflects some completed batch; `settle` guarantees that
+ * it is the latest one.
  */
 
 import { crc32 } from 'node:zlib';
@@ -10,19 +11,28 @@ import type { CheckpointMeta, CheckpointRow as Row } from '../model/raft-log.js'
 
 export type { CheckpointMeta, CheckpointRow as Row } from '../model/raft-log.js';
 
-/** A piece of a batch, in which each key is named once. Its bytes are read before the next piece is asked for. */
+/**
+ * One chunk of a batch, in which each key appears at most once. The database consumes its bytes
+ * before it requests the next chunk.
+ */
 export interface RowSlice {
   readonly puts: readonly Row[];
   readonly deletes: readonly Uint8Array[];
 }
 
-/** A batch in pieces of a few milliseconds' work each: a large one is never held as a whole here. */
+/**
+ * A batch, split into chunks of a few milliseconds of work each, so that a large batch is never
+ * held in memory as a whole.
+ */
 export type RowSlices = Iterable<RowSlice> | AsyncIterable<RowSlice>;
 
 export interface WriteOptions {
-  /** On disk when it resolves; otherwise at the next durable write, or at `settle`. */
+  /**
+   * If true, the batch is on disk when the write resolves. Otherwise it becomes durable with the
+   * next durable write or `settle`.
+   */
   readonly durable: boolean;
-  /** The description changes with the rows. */
+  /** New checkpoint metadata, written atomically with the rows. */
   readonly meta?: CheckpointMeta;
 }
 
@@ -31,47 +41,59 @@ export interface RowPage {
   readonly done: boolean;
 }
 
-/** The rows as they were at one moment. */
+/** A consistent snapshot of the rows at one point in time. */
 export interface StateView {
   readonly meta: CheckpointMeta | undefined;
-  /** Rows behind a key, at least one, until their bytes exceed the maximum. */
+  /** Reads the rows after a key, up to `bytesMax` bytes but at least one row. */
   read(after: Uint8Array | undefined, bytesMax: number): Promise<RowPage>;
   close(): Promise<void>;
 }
 
 export interface StateDatabase {
   view(): Promise<StateView>;
-  /** All rows in slices, in order. */
+  /** Iterates over all rows in key order, in chunks. */
   rows(): AsyncIterable<readonly Row[]>;
-  /** All slices or nothing. */
+  /** Writes a batch atomically: either all its chunks are applied or none. */
   write(slices: RowSlices, options: WriteOptions): Promise<void>;
-  /** Brings all that was written to disk and opens it again, so that what is read then is what was stored. */
+  /**
+   * Flushes all writes to disk and reopens the database, so that later reads return what is
+   * actually stored.
+   */
   settle(): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface StateDatabases {
-  /** A directory made by `create` is empty. Rejects with `StateDamage` when what is there cannot be opened. */
+  /**
+   * Opens a state directory; with `create`, it starts empty. Rejects with `StateDamage` if an
+   * existing directory cannot be opened.
+   */
   open(name: string, mode: 'create' | 'existing'): Promise<StateDatabase>;
   list(): Promise<string[]>;
-  /** Keeps them for a look later, under other names; what was set aside before goes. */
+  /**
+   * Renames the directories to keep them for later inspection. Directories that were moved aside
+   * earlier are deleted.
+   */
   setAside(names: readonly string[]): Promise<void>;
   remove(name: string): Promise<void>;
 }
 
-/** What is on disk is no state that was ever written. */
+/** Error for stored state that is corrupt: it differs from anything that was ever written. */
 export class StateDamage extends Error {
   override readonly name = 'StateDamage';
 }
 
-/** Behind it come the checksum and the description. */
+/**
+ * Format version, stored in the first byte of the metadata row. The checksum and the metadata
+ * follow it.
+ */
 const FORMAT = 2;
 const HEAD_BYTES = 5;
 
 /**
- * The description of a checkpoint as it stands in its row: sealed by a checksum, since the digest that it brings
- * covers the other rows and not itself. A flipped bit in its index would make the log go on from a wrong place, and
- * nothing else on the disk could tell.
+ * Encodes checkpoint metadata for its row, with a checksum. The checksum is needed because the
+ * digest in the metadata covers only the other rows. A flipped bit in the index would otherwise
+ * resume the log at the wrong position, undetected.
  */
 export function encodeStoredMeta(meta: CheckpointMeta): Uint8Array {
   const description = encodeCheckpointMeta(meta);
@@ -82,7 +104,7 @@ export function encodeStoredMeta(meta: CheckpointMeta): Uint8Array {
   return stored;
 }
 
-/** Throws `StateDamage` for anything else than what was stored. */
+/** Decodes the checkpoint metadata row. Throws `StateDamage` if it is corrupt. */
 export function decodeStoredMeta(stored: Uint8Array): CheckpointMeta {
   const description = unsealed(stored);
   const meta = description && decodeCheckpointMeta(description);

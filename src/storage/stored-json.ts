@@ -1,6 +1,6 @@
 /**
- * Small facts as JSON that a person can read, with a checksum line, replaced as a whole: a reader finds
- * the old text or the new one, or learns that what it found is neither.
+ * Stores small records as human-readable JSON files with a trailing checksum line. Files are
+ * replaced atomically, so a reader gets the old or the new content, or detects corruption.
  */
 import { crc32 } from 'node:zlib';
 import type { Disk, DiskFile } from '../lib/environment.js';
@@ -10,7 +10,7 @@ export type StoredJson =
   | { readonly type: 'damaged' }
   | { readonly type: 'value'; readonly value: unknown };
 
-/** Durable when it resolves. */
+/** Atomically replaces a JSON file, and resolves when the change is durable. */
 export async function writeStoredJson(disk: Disk, name: string, value: object): Promise<void> {
   const body = `${JSON.stringify(value, null, 2)}\n`;
   const text = `${body}crc32 ${checksumOf(body)}\n`;
@@ -36,13 +36,17 @@ export async function removeStoredJson(disk: Disk, name: string): Promise<void> 
   await disk.syncDirectory();
 }
 
-/** A field of a value that was read; `undefined` when it is missing or of another kind. */
+/**
+ * Returns a string field of a parsed JSON value, or undefined if it is missing or has another type.
+ */
 export function textField(value: unknown, name: string): string | undefined {
   const field = fieldOf(value, name);
   return typeof field === 'string' ? field : undefined;
 }
 
-/** A safe integer, not negative. */
+/**
+ * Returns a field that is a non-negative safe integer, or undefined if it is missing or invalid.
+ */
 export function countField(value: unknown, name: string): number | undefined {
   const field = fieldOf(value, name);
   return typeof field === 'number' && Number.isSafeInteger(field) && field >= 0 ? field : undefined;

@@ -1,7 +1,8 @@
 /**
- * The log of one member. Writes become durable in the order of the calls; while one sync is under way all
- * that arrive wait and share the next. After the first failure of the disk nothing is accepted any more:
- * the member stops, and the next start finds out what is on the disk.
+ * The write-ahead log (WAL) of one member, with group commit. Writes become durable in call order;
+ * all writes that arrive during one sync share the next. After the first disk error, the log
+ * rejects all writes: the member stops, and recovery at the next start determines what reached the
+ * disk.
  */
 
 import { ByteWriter } from '../codec/byte-buffer.js';
@@ -34,24 +35,35 @@ import {
 
 export interface RecoveredLog {
   readonly hardState: HardState;
-  /** Where the log begins; index 0, term 0 and the founders if it was never trimmed. */
+  /**
+   * The snapshot position after which the log starts. For a log that was never trimmed, this is
+   * index 0, term 0 and the initial members.
+   */
   readonly base: SnapshotMeta;
-  /** The checkpoint directory that the base needs, when it came with an installed snapshot. */
+  /**
+   * The checkpoint directory that the base refers to, if the base came from an installed snapshot.
+   */
   readonly checkpoint: string | undefined;
   readonly runs: readonly Run[];
-  /** In quarantine: why. No votes until the lost entries are refetched. */
+  /**
+   * The reason for the quarantine, if the member is quarantined. It does not vote until it has
+   * fetched the lost entries again.
+   */
   readonly damage: string | undefined;
-  /** False: a vote may be lost with the damage; this member must come back under a new id. */
+  /** False if the damage may have lost a vote. The member must then rejoin under a new ID. */
   readonly hardStateIntact: boolean;
-  /** The state beside this log is to be set aside, and then `startedOver` called. */
+  /** If true, the caller must move this log's checkpoints aside and then call `finishStartOver`. */
   readonly startsOver: boolean;
-  /** Length of the torn tail that was cut. */
+  /** Length in bytes of the torn tail that recovery truncated. */
   readonly cutBytes: number;
 }
 
 interface QuarantineOptions {
   readonly hardStateIntact: boolean;
-  /** The next opening sets log and state aside and begins empty ones. Otherwise they are kept. */
+  /**
+   * If true, the next open moves the log and the state aside and starts both empty. Otherwise they
+   * are kept.
+   */
   readonly startsOver?: boolean;
 }
 
@@ -59,9 +71,15 @@ export interface WalOptions {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly founders: Configuration;
-  /** Must not be guessable by clients: frames are sealed with a seed drawn from it. */
+  /**
+   * Source of the seeds for frame checksums. It must be unpredictable, so that clients cannot forge
+   * frames in their data.
+   */
   readonly random: Random;
-  /** Without it no mark is written when the log goes idle. */
+  /**
+   * Timer for the durability marker that is written when the log goes idle. Without a timer, no
+   * idle marker is written.
+   */
   readonly timer?: Pick<Time, 'after'>;
   readonly clock?: Pick<Clock, 'nowMs'>;
   readonly onSync?: (ms: number) => void;
@@ -69,7 +87,10 @@ export interface WalOptions {
   readonly allocateBytes?: number;
 }
 
-/** An empty frame, some time after the last one: says that the last one was durable. */
+/**
+ * How long the log must be idle before it writes a marker. A marker is an empty frame that proves
+ * that the previous frame was durable.
+ */
 const IDLE_MARK_MS = 50;
 
 export async function openWal(
@@ -108,7 +129,7 @@ class Wal {
   #flushing: Promise<void> | undefined;
   #failure: Error | undefined;
   #isMarked = false;
-  /** Since it was opened, whatever was dropped again. */
+  /** Total bytes written since the log was opened, including bytes that were later trimmed. */
   writtenBytes = 0;
   #isClosed = false;
   #cancelMark: (() => void) | undefined;
@@ -122,15 +143,19 @@ class Wal {
     this.#hardState = found.hardState;
   }
 
-  /** Marks what was found as durable, and finishes a trim that a crash cut short. */
+  /**
+   * Writes a marker to record that the recovered entries are durable, and completes any trim that a
+   * crash interrupted.
+   */
   async begin(): Promise<void> {
     await this.#mark();
     await this.#dropSegments(this.#extent.position.base.index);
   }
 
   /**
-   * False: its newest file was removed under it, and nothing that is written can be found again. A segment that is not there any
-   * more may have been dropped meanwhile: then the next one counts.
+   * Returns false if the current segment file was deleted externally, so that new writes would be
+   * lost. If the log rotated during the check, the missing segment may have been trimmed normally,
+   * so the new segment is checked instead.
    */
   async isInPlace(): Promise<boolean> {
     for (;;) {
@@ -144,12 +169,12 @@ class Wal {
     return this.#closed.reduce((sum, segment) => sum + segment.bytes, this.#current.end);
   }
 
-  /** Files that it is kept in. */
+  /** Number of segment files in the log. */
   get segmentCount(): number {
     return this.#closed.length + 1;
   }
 
-  /** Durable as a whole when it resolves. */
+  /** Appends a write atomically, and resolves when it is durable. */
   append(write: LogWrite): Promise<void> {
     const operations: Operation[] = [];
     if (write.truncateFrom !== undefined) {
@@ -159,20 +184,26 @@ class Wal {
     return this.#enqueue(operations, write.hardState);
   }
 
-  /** Entries at and before the base may go. */
+  /** Compacts the log: entries up to and including `base` may be deleted. */
   async trim(base: SnapshotMeta): Promise<void> {
     await this.#enqueue([{ type: 'trim', base }]);
     await this.#dropSegments(base.index);
   }
 
-  /** A snapshot was installed: the log restarts behind it, or goes on if it holds the base's entry. */
+  /**
+   * Resets the log after a snapshot was installed. The log restarts after the snapshot, but keeps
+   * its later entries if it contains the snapshot's last entry.
+   */
   async reset(base: SnapshotMeta, checkpoint: string): Promise<void> {
     const keep = this.#extent.holds(base);
     await this.#enqueue([{ type: 'reset', base, checkpoint, keep }]);
     await this.#dropSegments(base.index);
   }
 
-  /** Found elsewhere that this member's state or log cannot be trusted: outlives restarts. */
+  /**
+   * Records that the caller found this member's state or log to be untrustworthy. The quarantine
+   * persists across restarts.
+   */
   quarantine(reason: string, options: QuarantineOptions): Promise<void> {
     const { hardStateIntact, startsOver = false } = options;
     const kept = this.#closed[0]?.number ?? this.#current.number;
@@ -182,14 +213,20 @@ class Wal {
     return writeQuarantine(this.#disk, record);
   }
 
-  /** The state was set aside too: what comes now is to be kept by the next opening. */
+  /**
+   * Records that the state has been moved aside too, so that the next open keeps the new log and
+   * state.
+   */
   async startedOver(): Promise<void> {
     const record = await readQuarantine(this.#disk, this.#current.number + 1);
     assert(record !== undefined, 'starting over is part of a quarantine');
     await writeQuarantine(this.#disk, { ...record, startsOver: false });
   }
 
-  /** What was lost has been refetched: this member may vote again. */
+  /**
+   * Ends the quarantine after the lost data has been fetched again, which allows the member to
+   * vote.
+   */
   liftQuarantine(): Promise<void> {
     return removeQuarantine(this.#disk);
   }
@@ -270,7 +307,10 @@ class Wal {
     await this.#rotate(batch.before, batch.hardStateBefore);
   }
 
-  /** The next segment is durable before this one is sealed: a seal with nothing behind it is damage. */
+  /**
+   * Starts a new segment. The new segment is made durable before the old one is sealed, because
+   * recovery treats a sealed last segment as damage.
+   */
   async #rotate(position: LogPosition, hardState: HardState): Promise<void> {
     const old = this.#current;
     const { clusterId, memberId, random } = this.#options;
@@ -290,7 +330,10 @@ class Wal {
     this.#current = next;
   }
 
-  /** Oldest first; what a crash leaves behind is dropped at the next start. */
+  /**
+   * Deletes the segments that end at or before `baseIndex`, oldest first. Any that a crash leaves
+   * behind are deleted at the next start.
+   */
   async #dropSegments(baseIndex: Index): Promise<void> {
     let count = 0;
     while (count < this.#closed.length && this.#closed[count]!.lastIndex <= baseIndex) count++;
@@ -327,22 +370,26 @@ class Wal {
 export interface LogStore extends Readonly<Omit<Wal, 'begin'>> {}
 
 const WRITER_BYTES = 64 * 1024;
-/** One is filled while the other is written. */
+/** Number of pooled frame buffers. Two are enough: one is filled while the other is written. */
 const SPARE_WRITERS_MAX = 2;
 
 /**
- * The writes that will share one frame, encoded as they come, and the one promise that all of them wait
- * for. It remembers where the log stood before it, since a new segment may have to begin there.
+ * A group commit: the writes that share one frame, encoded as they arrive, and the promise that all
+ * of them wait for. It records the log position before the batch, because a new segment may have to
+ * start there.
  */
 class Batch {
   readonly writer: ByteWriter;
-  /** Where the log stood before it. */
+  /** The log position before this batch. */
   readonly before: LogPosition;
   readonly hardStateBefore: HardState;
   hardState: HardState;
-  /** It says nothing but that all before it is durable. */
+  /**
+   * Whether the batch is only a marker: an empty frame that proves that all earlier frames are
+   * durable.
+   */
   isMark = true;
-  /** It ends with a reset; the next segment begins from here. */
+  /** Set if the batch ends with a reset. The next segment starts at this position. */
   resetTo: LogPosition | undefined;
   readonly done: Promise<void>;
   resolve!: () => void;
@@ -358,7 +405,8 @@ class Batch {
       this.resolve = resolve;
       this.reject = reject;
     });
-    // Whoever waits sees the failure; a mark has nobody who waits.
+    // Suppress the unhandled rejection for a marker that no caller awaits. Callers that do await
+    // the promise still see the failure.
     this.done.catch(() => {});
   }
 
@@ -367,7 +415,9 @@ class Batch {
   }
 }
 
-/** Memory of frames, used again; that of a rare large frame is let go. */
+/**
+ * Pool of reusable frame buffers. A buffer that grew for an unusually large frame is not pooled.
+ */
 class WriterPool {
   readonly #spare: ByteWriter[] = [];
 

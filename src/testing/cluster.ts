@@ -1,6 +1,7 @@
 /**
- * A cluster for the tests of applications: real members, a real gRPC server each, nothing on disk, all in
- * this process. Owns who may talk to whom and what is left behind when it closes: nothing.
+ * In-process Rollcall cluster for application tests. It runs real members, each with a real gRPC
+ * server, on in-memory disks. It supports fault injection (pause, kill, partition) and leaves
+ * nothing behind when closed.
  */
 import { connect } from '../client/connect.js';
 import type { Client, ClientOptions } from '../client/types.js';
@@ -16,54 +17,83 @@ import { CALM_POLICY, MemoryNetwork } from '../transport/memory-network.js';
 import { Stoppable } from './fake-process.js';
 import { type ClusterPlan, MemoryMember, TEST_TUNING } from './member.js';
 
-/** Of a cluster for tests. */
+/** Options for `startTestCluster`. */
 export interface TestClusterOptions {
-  /** Default 3. */
+  /** Number of members. Defaults to 3. */
   readonly members?: 1 | 3 | 5 | undefined;
-  /** Draws election timeouts, and what a kill leaves of bytes that were not synced. Default 1. */
+  /**
+   * Seed for the random election timeouts and for which unsynced bytes survive a kill. Defaults to
+   * 1.
+   */
   readonly seed?: number | undefined;
-  /** Lets ZooKeeper's clients in as well. Default false. */
+  /** If true, each member also serves the ZooKeeper protocol. Defaults to false. */
   readonly zookeeper?: boolean | undefined;
 }
 
-/** `paused` and `killed` by this cluster's acts; the others as the member itself believes. */
+/**
+ * State of a test member. `paused` and `killed` result from calls on the cluster; the others are
+ * the Raft role that the member reports.
+ */
 export type TestMemberState = 'leader' | 'follower' | 'candidate' | 'paused' | 'killed';
 
-/** A member as a test sees it. */
+/** A snapshot of one member of a test cluster. */
 export interface TestMember {
   readonly name: string;
-  /** HOST:PORT for clients; the same through every restart. */
+  /** The gRPC client address as HOST:PORT. It stays the same across restarts. */
   readonly endpoint: string;
-  /** The same for ZooKeeper's clients; empty where they are not let in. */
+  /**
+   * The ZooKeeper client address as HOST:PORT, or an empty string if the `zookeeper` option is off.
+   */
   readonly zookeeper: string;
   readonly state: TestMemberState;
 }
 
-/** Members are named `r1`, `r2`, and so on. Acts on a name that is not there throw INVALID_ARGUMENT. */
+/**
+ * A running test cluster. Members are named `r1`, `r2`, and so on. Methods throw INVALID_ARGUMENT
+ * for an unknown member name.
+ */
 export interface TestCluster extends AsyncDisposable {
-  /** Of all members, for `connect` or any gRPC client. */
+  /** The client addresses of all members as HOST:PORT, for `connect` or any gRPC client. */
   readonly endpoints: readonly string[];
-  /** The same for ZooKeeper's clients, in one text; empty where they are not let in. */
+  /**
+   * The comma-separated ZooKeeper connection string, or an empty string if the `zookeeper` option
+   * is off.
+   */
   readonly zookeeper: string;
+  /** The name, addresses and current state of each member. */
   readonly members: readonly TestMember[];
-  /** A client of this cluster, closed with it. */
+  /** Creates a client of this cluster. It is closed automatically with the cluster. */
   connect(options?: ClientOptions): Client;
-  /** The name of the leader that a majority follows, as soon as there is one. NO_QUORUM after 10 s. */
+  /**
+   * Waits for a leader that a majority follows and returns its name. Rejects with NO_QUORUM after
+   * 10 s.
+   */
   leader(): Promise<string>;
-  /** As by SIGSTOP: it reads nothing, answers nothing, and its connections stay open. */
+  /**
+   * Pauses a member, like SIGSTOP: it stops reading and responding, but its connections stay open.
+   */
   pause(name: string): void;
+  /** Resumes a paused member, like SIGCONT. */
   resume(name: string): void;
-  /** As by a power cut: its connections are reset, and what it had not synced may be lost. */
+  /**
+   * Kills a member, like a power failure: its connections are reset, and unsynced writes may be
+   * lost.
+   */
   kill(name: string): Promise<void>;
-  /** Starts a killed member on what its disk holds; one that runs is killed first. */
+  /** Starts a member from the data on its disk. A running member is killed first. */
   restart(name: string): Promise<void>;
-  /** Members of the one list and of the other no longer hear of each other; their clients reach them. */
+  /**
+   * Creates a network partition between two groups of members. Clients can still reach all of them.
+   */
   partition(some: readonly string[], others: readonly string[]): void;
-  /** Cuts one member off from all others. */
+  /** Partitions one member from all the others. */
   isolate(name: string): void;
   /** Undoes every `partition` and `isolate`. */
   heal(): void;
-  /** Closes its clients, then ends its members. Rejects when a member had stopped by a fault of its own. */
+  /**
+   * Closes the cluster's clients, then stops its members. Rejects with INTERNAL if a member had
+   * crashed on its own.
+   */
   close(): Promise<void>;
 }
 
@@ -73,14 +103,16 @@ const MEMBERS_MAX = 5;
 const SEED = 1;
 
 /**
- * Starts members in this process and resolves when each of them answers, in well under a second.
+ * Starts a cluster in this process and resolves when every member has a quorum, which takes well
+ * under a second.
  *
+ * @example
  * ```ts
  * await using cluster = await startTestCluster();
- * const roll = cluster.connect();
- * const registration = await roll.register('web', { address: '10.0.0.1', port: 80 });
+ * const client = cluster.connect();
+ * const registration = await client.register('web', { address: '10.0.0.1', port: 80 });
  * await cluster.kill(await cluster.leader());
- * expect((await roll.instances('web')).instances).toHaveLength(1);
+ * expect((await client.instances('web')).instances).toHaveLength(1);
  * ```
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
@@ -92,7 +124,8 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   const plan = { ...planCluster(members, wire), doors };
   const made = await Promise.all(
     plan.founders.map((self, i) => {
-      // Of its own, so that what one member draws does not depend on when the others do.
+      // Each member gets its own generator, so that its random numbers do not depend on the others'
+      // timing.
       const random = createSeededRandom(seed * MEMBERS_MAX + i);
       return MemoryMember.create(self, { ...plan, random });
     }),
@@ -107,7 +140,10 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   }
 }
 
-/** Ids are never those of another cluster, whatever the seed: its clients must not be taken for ours. */
+/**
+ * Plans the members and their network. IDs are random regardless of the seed, so that another
+ * cluster's clients are never mistaken for ours.
+ */
 function planCluster(members: number, wire: Stoppable): Omit<ClusterPlan, 'random' | 'doors'> {
   const schedule = (delayMs: number, task: () => void): void => {
     if (delayMs === 0) wire.defer(task);
@@ -241,7 +277,10 @@ class MemoryCluster implements TestCluster {
     throw new RollcallError('INTERNAL', `${name} had stopped by itself`, { cause: failure });
   }
 
-  /** So that clients take their leave at once, and do not wait for a quorum that will not come. */
+  /**
+   * Heals and restarts members before closing, so that clients can close their sessions without
+   * waiting for a quorum.
+   */
   async #makeWhole(): Promise<void> {
     this.#healAll();
     const failed = this.#members.some(({ failure }) => failure !== undefined);
@@ -252,7 +291,7 @@ class MemoryCluster implements TestCluster {
     await Promise.all(killed.map((member) => member.start()));
   }
 
-  /** As seen from outside: reachable by a majority that all follow it. */
+  /** Returns the leader that a reachable majority of running members follows, if any. */
   #leader(): MemoryMember | undefined {
     return this.#members.find((candidate) => {
       if (stateOf(candidate) !== 'leader') return false;
@@ -310,7 +349,7 @@ function invalid(message: string): RollcallError {
   return new RollcallError('INVALID_ARGUMENT', message);
 }
 
-/** Mulberry32. */
+/** Creates a deterministic pseudorandom generator (Mulberry32). */
 export function createSeededRandom(seed: number): Random {
   let state = (seed ^ 0x9e37_79b9) >>> 0;
   const next = (): number => {

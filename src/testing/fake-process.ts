@@ -1,13 +1,15 @@
 /**
- * The process that a member would have to itself: everything it does comes through here, so that it can
- * be stopped, as by SIGSTOP, and ended, as by SIGKILL. While it is stopped what reaches it waits, up to a
- * bound, and its clocks skip; once it has ended nothing runs any more and no timer is left.
+ * Simulates a member's process. All of the member's work is scheduled through it, so it can be
+ * paused (like SIGSTOP) and killed (like SIGKILL). While paused, tasks are queued up to a limit and
+ * interval ticks are skipped. After a kill, nothing runs and no timer remains.
  */
 
 import type { Time } from '../lib/environment.js';
 import { ownTimers } from '../lib/time/system-clock.js';
 
-/** What may wait for a stopped member: some minutes of what its peers say to it. */
+/**
+ * Maximum number of queued tasks for a paused member, which covers a few minutes of peer messages.
+ */
 const WAITING_MAX = 50_000;
 
 export class Stoppable implements Time {
@@ -22,12 +24,12 @@ export class Stoppable implements Time {
     else this.#waiting.push(task);
   }
 
-  /** For what may get lost on its way, and does when too much waits. */
+  /** Like `run`, but drops the task if the queue is full. Use it for messages that may be lost. */
   runUnlessFull(task: () => void): void {
     if (this.#waiting.length < WAITING_MAX) this.run(task);
   }
 
-  /** Resolves when it may go on; never, once it has ended. */
+  /** Resolves when the process is not paused. Never resolves after it has been killed. */
   turn(): Promise<void> {
     return new Promise((resolve) => this.run(resolve));
   }
@@ -44,7 +46,10 @@ export class Stoppable implements Time {
     ownTimers.setImmediate(() => this.run(task));
   }
 
-  /** Answers how to stop. A tick that falls into a stop is skipped. */
+  /**
+   * Runs a task periodically and returns a function that cancels it. Ticks during a pause are
+   * skipped.
+   */
   every(intervalMs: number, task: () => void): () => void {
     const timer = ownTimers.setInterval(() => {
       if (!this.isStopped) task();
@@ -52,7 +57,7 @@ export class Stoppable implements Time {
     return this.#kept(() => ownTimers.clearInterval(timer));
   }
 
-  /** Answers how to cancel. */
+  /** Runs a task after a delay and returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void {
     const timer = ownTimers.setTimeout(() => {
       this.#timers.delete(cancel);

@@ -1,4 +1,4 @@
-/** The public surface of `rollcall/testing`, listed by hand. Importing it opens nothing. */
+/** Public API of `rollcall/testing`. Importing it has no side effects. */
 export {
   startTestCluster,
   type TestCluster,

@@ -1,7 +1,7 @@
 /**
- * One member of a cluster in memory: the production member, log, checkpoints and doors, over a disk, a
- * state database and a network that live in this process. It can be stopped, killed and started again;
- * what it had not made durable is lost with it. It refuses nothing by itself: the cluster checks names.
+ * One member of an in-memory cluster: the production member, log, checkpoints and protocol servers,
+ * on an in-process disk, state database and network. It can be paused, killed and restarted, and
+ * loses unsynced data when killed. It does not validate arguments; the cluster does.
  */
 
 import { once } from 'node:events';
@@ -27,7 +27,7 @@ export interface ClusterPlan {
   readonly network: MemoryNetwork;
   readonly random: Random;
   readonly tuning: Tuning;
-  /** Names of those that open. */
+  /** Names of the protocols that each member serves. */
   readonly doors: readonly (keyof typeof DOORS)[];
 }
 
@@ -37,7 +37,10 @@ interface RelayedDoor {
   readonly open: DoorOpener;
 }
 
-/** By name. The package for programs carries no other: the list of all doors would bring them along. */
+/**
+ * Loaders for the supported protocols, by name. The full protocol list is not imported, because it
+ * would pull all adapters into the SDK package.
+ */
 const DOORS = {
   client: async (): Promise<DoorOpener> =>
     (await import('../protocols/grpc/server.js')).openGrpcDoor,
@@ -71,9 +74,9 @@ export class MemoryMember {
   #process = new Stoppable();
   #acts: Promise<void> = Promise.resolve();
   #doors: readonly OpenDoor[] = [];
-  /** While it runs; what it says is what it believes. */
+  /** The running member, or undefined while it is killed. */
   member: Member | undefined;
-  /** It had to stop by itself, which no test asks for. */
+  /** The error with which the member crashed unexpectedly, if any. */
   failure: Error | undefined;
 
   static async create(self: ConfiguredMember, plan: ClusterPlan): Promise<MemoryMember> {
@@ -95,7 +98,10 @@ export class MemoryMember {
     this.#states = new MemoryStateDatabases({ schedule });
   }
 
-  /** HOST:PORT of a door; empty for one that does not open. */
+  /**
+   * Returns the HOST:PORT of a protocol's listener, or an empty string if the protocol is not
+   * enabled.
+   */
   addressOf(door: string): string {
     return this.#relayed.find(({ name }) => name === door)?.relay.address ?? '';
   }
@@ -104,12 +110,12 @@ export class MemoryMember {
     return this.#process.isStopped;
   }
 
-  /** On what its disk holds; a member that runs stays as it is. */
+  /** Starts the member from the data on its disk. Does nothing if it is already running. */
   start(): Promise<void> {
     return this.#inTurn(() => this.#start());
   }
 
-  /** At once; only what is about to start is waited for. */
+  /** Kills the member immediately, after any start in progress has finished. */
   kill(): Promise<void> {
     return this.#inTurn(() => this.#kill());
   }
@@ -121,7 +127,9 @@ export class MemoryMember {
     });
   }
 
-  /** One start or end after the other: a life that ends while it begins would leave a half of it behind. */
+  /**
+   * Serializes starts and kills, because a kill during startup would leak half-started resources.
+   */
   #inTurn(act: () => Promise<void>): Promise<void> {
     const done = this.#acts.then(act);
     this.#acts = done.catch(() => {});
@@ -164,7 +172,7 @@ export class MemoryMember {
     for (const { relay } of this.#relayed) relay.release();
   }
 
-  /** Connections first: nobody may see the door of a member that no longer counts. */
+  /** Resets connections first, so that no client can reach a member that has been killed. */
   async #kill(): Promise<void> {
     const doors = this.#doors;
     for (const { relay } of this.#relayed) relay.cut();
@@ -227,13 +235,16 @@ export class MemoryMember {
     const { id, name } = this;
     const clientAddress = this.addressOf('client');
     const addresses = { peerAddress: this.#peerAddress, clientAddress, httpAddress: '' };
-    // Nobody can reach a port for members that there is not.
+    // Report peer authentication as required, because there is no peer port that could be reached.
     const peerAuth = 'required' as const;
     return { id, name, pid: process.pid, version: VERSION, ...addresses, peerAuth };
   }
 }
 
-/** What comes over the network reaches the member through its process, and waits while that is stopped. */
+/**
+ * Wraps a transport so that inbound traffic goes through the fake process, and is queued while it
+ * is paused.
+ */
 function stoppable(transport: Transport, process: Stoppable): Transport {
   const inbound = (handler: TransportHandler): TransportHandler => ({
     receive: (from, messages) => process.runUnlessFull(() => handler.receive(from, messages)),
@@ -267,9 +278,10 @@ async function* paced<T>(chunks: AsyncIterable<T>, process: Stoppable): AsyncGen
 }
 
 /**
- * How fast a cluster for tests decides. Its members share one event loop, so what stalls it stalls all of
- * them: short election timeouts, of 80 to 160 ms, cannot be missed by one alone, and a test waits less for a new leader.
- * What a client is promised, as the shortest session timeout and the age of STALE, is as in production.
+ * Timing for test clusters. All members share one event loop, so a stall affects them equally, and
+ * short election timeouts (80 to 160 ms) are safe and make failover fast. Client-visible
+ * guarantees, such as the minimum session timeout and the STALE threshold, are the same as in
+ * production.
  */
 export const TEST_TUNING: Tuning = {
   ...DEFAULT_TUNING,
@@ -284,9 +296,9 @@ export const TEST_TUNING: Tuning = {
 };
 
 /**
- * The address of a member's door for its clients: takes connections on a port of its own, which stays the same
- * through every restart, and passes their bytes on to the door of the member's present life. A
- * stopped member's connections stand still, new ones included; a dead one's are reset.
+ * Host of the TCP proxies in front of the members. Each proxy keeps its port across restarts and
+ * forwards to the member's current protocol server. While the member is paused, all connections
+ * stall, including new ones. When it is killed, they are reset.
  */
 const HOST = '127.0.0.1';
 
@@ -299,9 +311,9 @@ class Relay {
   readonly address: string;
   readonly #server: Server;
   readonly #pairs = new Set<Pair>();
-  /** Arrived while the member is stopped. */
+  /** Connections that arrived while the member was paused. */
   readonly #waiting = new Set<Socket>();
-  /** Ends that the stopped member has not noticed. */
+  /** Sockets to destroy on resume, because their counterpart closed while the member was paused. */
   #unnoticed: Socket[] = [];
   #port: number | undefined;
   #isHeld = false;
@@ -318,7 +330,7 @@ class Relay {
     server.on('connection', (socket) => this.#take(socket));
   }
 
-  /** The member serves behind this port from now on. */
+  /** Forwards new connections to this port from now on. */
   leadTo(port: number): void {
     this.#port = port;
   }
@@ -340,7 +352,7 @@ class Relay {
     this.#waiting.clear();
   }
 
-  /** The process behind it is gone: so are its connections. */
+  /** Destroys all connections, as if the member's process had died. */
   cut(): void {
     this.#port = undefined;
     this.#isHeld = false;
@@ -381,8 +393,9 @@ class Relay {
   }
 
   /**
-   * What one side has sent before it closed still reaches the other, unless it closed by an error. A pair is
-   * kept until both are closed: the other may never close by itself.
+   * Handles one side of a pair closing. Data that it already sent still reaches the other side,
+   * unless it closed with an error. The pair is tracked until both are closed, because the other
+   * side may never close by itself.
    */
   #closed(pair: Pair, other: Socket): void {
     if (other.closed) this.#pairs.delete(pair);
@@ -396,5 +409,5 @@ function join({ outer, inner }: Pair): void {
   inner.pipe(outer);
 }
 
-/** A connection that breaks is closed; that is all there is to know. */
+/** Ignores socket errors. The 'close' event that follows is sufficient. */
 function ignore(): void {}

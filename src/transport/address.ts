@@ -1,4 +1,4 @@
-/** HOST:PORT texts. Their names are resolved anew for every dial. */
+/** Name resolution for HOST:PORT addresses. Host names are resolved again on every dial. */
 
 import { lookup, Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -7,13 +7,19 @@ import { formatHostPort, type HostPort, parseHostPort } from '../lib/net/address
 import { RollcallError } from '../model/errors.js';
 import { NAME_ADDRESSES_MAX } from '../model/limits.js';
 
-/** The same place with an IP literal for a host. Throws RollcallError UNAVAILABLE. */
+/**
+ * Resolves HOST:PORT to its first IP address and port. Throws RollcallError UNAVAILABLE if the name
+ * does not resolve.
+ */
 export async function resolveHostPort(text: string): Promise<HostPort> {
   const [first] = await resolvePlaces(text);
   return first!;
 }
 
-/** All places that it stands for, one at least: members may share a name. Throws RollcallError UNAVAILABLE. */
+/**
+ * Resolves HOST:PORT to all of its addresses (at least one), because several members may share a
+ * DNS name. Throws RollcallError UNAVAILABLE if the name does not resolve.
+ */
 export async function resolvePlaces(text: string): Promise<readonly HostPort[]> {
   const parsed = parseHostPort(text);
   if (parsed === undefined) throw new RollcallError('INVALID_ARGUMENT', `not HOST:PORT: ${text}`);
@@ -26,7 +32,7 @@ export async function resolvePlaces(text: string): Promise<readonly HostPort[]> 
   return addresses.map((host) => ({ host, port }));
 }
 
-/** A target that grpc-js takes as it is, without resolving anything. */
+/** Formats a resolved address as a grpc-js target that needs no further name resolution. */
 export function grpcTarget(place: HostPort): string {
   return `${isIP(place.host) === 6 ? 'ipv6' : 'ipv4'}:${formatHostPort(place.host, place.port)}`;
 }
@@ -34,9 +40,12 @@ export function grpcTarget(place: HostPort): string {
 type Addresses = readonly string[];
 
 export interface NameSources {
-  /** undefined: they do not know it, or do not answer. */
+  /**
+   * Queries the DNS servers directly. Returns undefined if the name is unknown or they do not
+   * respond.
+   */
   readonly servers: (name: string) => Promise<Addresses | undefined>;
-  /** Rejects with what the system says. */
+  /** Uses the operating system's resolver, and rejects with its error. */
   readonly system: (name: string) => Promise<Addresses>;
 }
 
@@ -56,10 +65,9 @@ const SOURCES: NameSources = {
 };
 
 /**
- * Addresses of a host's name. Name servers are asked with sockets of their own, not in the thread pool that the disk
- * uses. The system's own lookup comes second: it knows /etc/hosts and search domains.
- *
- * One at least. Rejects when nobody knows the name.
+ * Resolves a host name to at least one address, or rejects if the name is unknown. DNS servers are
+ * queried directly first, which avoids the thread pool shared with disk I/O. The system resolver is
+ * the fallback, because it also handles /etc/hosts and search domains.
  */
 export async function addressesOf(name: string, sources = SOURCES): Promise<Addresses> {
   const found = await sources.servers(name);
@@ -71,7 +79,10 @@ export async function addressesOf(name: string, sources = SOURCES): Promise<Addr
   return Promise.race([known, askAgain(name, sources, () => isSettled).then((it) => it ?? known)]);
 }
 
-/** A name server that starts again leaves the system's lookup waiting for 20 s, long after it answers others. */
+/**
+ * Retries the direct DNS query while the system lookup is pending. After a DNS server restart, the
+ * system lookup can hang for 20 s although the server already responds.
+ */
 async function askAgain(
   name: string,
   { servers }: NameSources,

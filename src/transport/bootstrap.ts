@@ -1,9 +1,10 @@
 /**
- * The founding meeting: every initial member asks every other who it is, until each has shown that it knows the
- * same ids for all; only then is the cluster's id computed. Nobody founds alone, on a list that another has not
- * confirmed, or over an existing cluster: a member whose disk is empty finds out here that it was one before. Where members
- * of several clusters answer nobody guesses: it waits until only one is left.
- * Goes on answering after it is over, for founders that come late.
+ * Cluster bootstrap. Every initial member polls every other one for its identity, until all of them
+ * report the same member IDs; only then is the cluster ID computed. A member never forms a cluster
+ * alone, from an unconfirmed member list, or on top of an existing cluster: a member that lost its
+ * disk discovers here that it already belonged to one. If members of several clusters respond, it
+ * waits until only one cluster remains. It keeps responding after bootstrap, for initial members
+ * that start late.
  */
 
 import { createHash } from 'node:crypto';
@@ -36,17 +37,20 @@ import {
 import type { Prover } from './peer-auth.js';
 
 export interface MeetingOptions {
-  /** What its operator calls the cluster. */
+  /** The cluster name that the operator configured. */
   readonly cluster: string;
-  /** The newest cluster version that this build knows. */
+  /** The newest cluster version that this build supports. */
   readonly maxSupportedVersion: number;
   readonly self: { readonly id: MemberId; readonly name: string };
   readonly initialMembers: readonly InitialMember[];
-  /** When this member belongs to a cluster already: nobody is asked, others are answered. */
+  /**
+   * Set if this member already belongs to a cluster. It then sends no bootstrap requests and only
+   * responds to them.
+   */
   readonly known?: Founded;
   /**
-   * Peer addresses of a cluster to join where there is one already, whose id is learned from whichever answers first. Without
-   * initial members none is founded.
+   * Peer addresses of an existing cluster to join. The cluster ID is learned from the first member
+   * that responds. A new cluster is formed only if `initialMembers` is not empty.
    */
   readonly joinVia?: readonly string[];
   readonly logger: Logger;
@@ -55,24 +59,33 @@ export interface MeetingOptions {
 }
 
 const ASK_TIMEOUT_MS = 1_000;
-/** Asked for longer each time that somebody did not answer: a slow network or machine must not keep a cluster from being. */
+/**
+ * Upper bound for the request timeout, which doubles after each timeout so that a slow network or
+ * machine cannot prevent bootstrap.
+ */
 const ASK_TIMEOUT_MS_MAX = 8_000;
-/** Each start waits so long for an address that nothing answers at; where nobody listens it is told at once. */
+/**
+ * Timeout for the startup probe for a duplicate process at a member's address. A refused connection
+ * ends the probe immediately.
+ */
 const TWIN_TIMEOUT_MS = 500;
-/** Between two rounds of questions; founding is rare and small. */
+/**
+ * Pause between two polling rounds. It can be short, because bootstrap is rare and involves few
+ * members.
+ */
 const ROUND_MS = 50;
-/** How often the log says who is missing. */
+/** Interval at which the members that have not responded are logged. */
 const REPORT_MS = 5_000;
 
 export class Meeting {
   readonly #options: MeetingOptions;
-  /** Founders by their names, this one among them. */
+  /** The initial members discovered so far, by name, including this one. */
   readonly #met: Map<string, Met>;
-  /** Those that have heard the same of all founders as this member. */
+  /** Names of the members whose view of all initial members matches this member's. */
   readonly #agreed = new Set<string>();
-  /** Why the others have not been met, by name. */
+  /** The last error for each member that has not responded, by name. */
   readonly #missing = new Map<string, string>();
-  /** Of this round. */
+  /** The existing clusters discovered in the current polling round. */
   #clusters = new ToldClusters();
   #founded: Founded | undefined;
   #timeouts = 0;
@@ -84,7 +97,9 @@ export class Meeting {
     this.#founded = options.known;
   }
 
-  /** What this member says of itself to whoever asks. */
+  /**
+   * Builds the message that describes this member, used both as bootstrap request and as response.
+   */
   answer(): MeetMessage {
     const { self, initialMembers, cluster: clusterName, maxSupportedVersion } = this.#options;
     const founders = this.#founded?.founders ?? describeFounders(initialMembers, this.#met);
@@ -136,15 +151,19 @@ export class Meeting {
     return initialMembers.filter((member) => member.name !== self.name);
   }
 
-  /** Who has agreed is not asked again: it has heard what this member has heard, until something of that changes. */
+  /**
+   * Queries the initial members that have not agreed yet. The others are skipped until this
+   * member's view changes.
+   */
   async #askAll(): Promise<void> {
     const open = this.#others().filter(({ name }) => !this.#agreed.has(name));
     await Promise.all(open.map((member) => this.#ask(member)));
   }
 
   /**
-   * Founders that are named are asked as such. True when each of the others has said that it belongs to no cluster: one that
-   * is down may, and a second cluster beside it would be believed.
+   * Probes the join addresses, except those of initial members, which are queried separately.
+   * Returns true only if each one reports that it belongs to no cluster. An unreachable member
+   * might belong to one, and forming a second cluster would cause split brain.
    */
   async #askToJoin(): Promise<boolean> {
     const { joinVia = [], initialMembers } = this.#options;
@@ -154,7 +173,10 @@ export class Meeting {
     return answers.every((isFree) => isFree);
   }
 
-  /** A name may stand for all members, this one among them. */
+  /**
+   * Probes every address behind a join name. One DNS name may resolve to all members, including
+   * this one.
+   */
   async #askBehind(name: string): Promise<boolean> {
     const silent = (error: Error): void => void this.#missing.set(name, this.#describe(error));
     const places = (await resolvePlaces(name).catch(silent)) ?? [];
@@ -174,7 +196,7 @@ export class Meeting {
     return answers.length > 0 && answers.every((each) => each);
   }
 
-  /** Of an address to join that does not answer. */
+  /** Formats the error for a join address that does not respond. */
   #describe({ message }: Error): string {
     if (this.#options.initialMembers.length === 0) return message;
     return `${message}: it may belong to a cluster; start it, or leave it out of --join if there is none yet`;
@@ -235,7 +257,10 @@ export class Meeting {
     );
   }
 
-  /** The cluster is founded: this member is one of its founders, or may join it, or must not start. */
+  /**
+   * Handles a response from an existing cluster. This member must be one of its initial members or
+   * be configured to join; otherwise it must not start.
+   */
   #adopt(history: History, answer: MeetMessage, there: string): void {
     const { self, joinVia } = this.#options;
     const founded = foundedOf(history, answer);
@@ -253,7 +278,9 @@ export class Meeting {
     this.#clusters.note(founded, there);
   }
 
-  /** What all of them agree on now. */
+  /**
+   * Returns the new cluster if all initial members agree on its membership, otherwise undefined.
+   */
   #found(): Founded | undefined {
     if (!this.#others().every(({ name }) => this.#agreed.has(name))) return undefined;
     const founders: ConfiguredMember[] = this.#options.initialMembers.map((member) => ({
@@ -292,22 +319,23 @@ function foundedOf(history: History, answer: MeetMessage): Founded {
   return { history, founders: toFounders(answer), version: answer.version };
 }
 
-/** Who answers there. */
+/** Sends a bootstrap request. The response identifies the member at that address. */
 function askMember(
   question: Omit<Question<MeetMessage, MeetMessage>, 'method'>,
 ): Promise<MeetMessage> {
   return askOnce({ ...question, method: PEER_SERVICE.Bootstrap });
 }
 
-/** Whether a process runs as that member, at its address. */
+/** Returns whether a process with this member's ID is running at the member's address. */
 export async function isAnswering(member: ConfiguredMember, prover?: Prover): Promise<boolean> {
   const answer = await whoAnswers(member, prover);
   return typeof answer === 'object' && answer.memberId === member.id;
 }
 
 /**
- * Who answers at a member's address; undefined: nobody. 'closed': somebody who wants a proof first. 'late': nobody in
- * time, and nobody says that nobody is there.
+ * Probes a member's address and returns the identity of the process there. Returns undefined if
+ * nothing is listening, 'closed' if the process requires authentication first, and 'late' if the
+ * probe timed out without being refused.
  */
 export async function whoAnswers(
   { name, peerAddress: address }: InitialMember,
@@ -338,34 +366,40 @@ function invalid(message: string): RollcallError {
 
 export interface InitialMember {
   readonly name: string;
-  /** HOST:PORT. */
+  /** The member's peer address, as HOST:PORT. */
   readonly peerAddress: string;
 }
 
 export interface Founded {
   readonly history: History;
   readonly founders: readonly ConfiguredMember[];
-  /** The cluster version that it began with: the newest that all founders knew. */
+  /** The initial cluster version: the newest one that all initial members supported. */
   readonly version: number;
 }
 
-/** What a founder says of itself. */
+/** The identity that an initial member reports about itself. */
 interface Met {
   readonly id: MemberId;
-  /** The newest cluster version. */
+  /** The newest cluster version that the member supports. */
   readonly maxSupportedVersion: number;
 }
 
 const CLUSTER_ID_DIGITS = 32;
 
-/** The same on every founder, whatever the order of its list: SHA-256 over the sorted lines "name=id". */
+/**
+ * Computes the cluster ID as the SHA-256 of the sorted lines "name=id", so every initial member
+ * gets the same ID regardless of list order.
+ */
 export function clusterIdOf(founders: readonly ConfiguredMember[]): ClusterId {
   const lines = founders.map(({ name, id }) => `${name}=${id}`).sort();
   const hash = createHash('sha256').update(lines.join('\n')).digest('hex');
   return asClusterId(hash.slice(0, CLUSTER_ID_DIGITS));
 }
 
-/** Where two lists of initial members differ, for people; `undefined` when they name the same. */
+/**
+ * Describes the differences between two lists of initial members. Returns undefined if they are
+ * equivalent.
+ */
 export function describeDifference(
   here: readonly InitialMember[],
   there: readonly InitialMember[],
@@ -392,7 +426,10 @@ function toFounders(message: MeetMessage): ConfiguredMember[] {
   }));
 }
 
-/** The ids of those that were not met yet are empty. */
+/**
+ * Converts the initial members to their wire form. Members that have not been discovered yet have
+ * an empty ID.
+ */
 function describeFounders(
   members: readonly InitialMember[],
   met: ReadonlyMap<string, Met>,
@@ -403,7 +440,10 @@ function describeFounders(
   });
 }
 
-/** Whether the other side has heard the same of every one of these. */
+/**
+ * Returns whether the peer reports the same ID and version for every initial member as this member
+ * has discovered.
+ */
 function agrees({ initialMembers }: MeetMessage, met: ReadonlyMap<string, Met>): boolean {
   return (
     initialMembers.length === met.size &&
@@ -417,13 +457,13 @@ function agrees({ initialMembers }: MeetMessage, met: ReadonlyMap<string, Met>):
 }
 
 /**
- * Which clusters the members belong to that a newcomer has asked, and which of these it may join. After a restore
- * members of two may answer for a while. Pure.
+ * Tracks the clusters that a joining member has discovered, and decides which one it may join.
+ * After a restore, members of two clusters may respond for a while.
  */
 class ToldClusters {
   readonly #told = new Map<string, { readonly founded: Founded; readonly by: Set<string> }>();
 
-  /** `by`: who belongs to it, for people. */
+  /** Records that a member belongs to a cluster. `reporter` names that member for log messages. */
   note(founded: Founded, by: string): void {
     const token = historyToken(founded.history);
     const known = this.#told.get(token);
@@ -431,13 +471,16 @@ class ToldClusters {
     else known.by.add(by);
   }
 
-  /** The only one that goes on; undefined: there is none, or nobody can tell which is meant. */
+  /**
+   * The only cluster that has not been superseded. Undefined if there is none or if the choice is
+   * ambiguous.
+   */
   get only(): Founded | undefined {
     const [first, ...others] = this.#present;
     return others.length === 0 ? first?.founded : undefined;
   }
 
-  /** Who belongs to which, when there are several; else undefined. */
+  /** The members of each cluster if more than one cluster was discovered, otherwise undefined. */
   get several(): Readonly<Record<string, readonly string[]>> | undefined {
     const present = this.#present;
     if (present.length < 2) return undefined;
@@ -446,7 +489,7 @@ class ToldClusters {
     );
   }
 
-  /** Without those that went on as another one of them. */
+  /** The discovered clusters, excluding those superseded by a later epoch of the same cluster. */
   get #present() {
     const all = [...this.#told.values()];
     return all.filter(({ founded: { history } }) =>

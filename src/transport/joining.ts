@@ -1,6 +1,7 @@
 /**
- * A newcomer's way into a running cluster, both sides: it asks members that it knows by their addresses, again and
- * again, until one says that it is settled. Whoever is asked passes it on to the leader.
+ * Join protocol, both sides. A joining member repeatedly sends requests to the known peer addresses
+ * until one reports that its membership is settled. The member that receives a request forwards it
+ * to the leader.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -40,37 +41,50 @@ import type { TransportHandler } from './transport.js';
 export interface JoinOptions {
   readonly self: ConfiguredMember;
   readonly history: History;
-  /** Peer addresses of members. */
+  /** Peer addresses of existing members. */
   readonly via: readonly string[];
   readonly logger: Logger;
-  /** How far this member has come, for the log. */
+  /** Returns this member's catch-up progress as log fields. */
   readonly progress: () => object;
-  /** Nothing would be lost if this member joined another cluster. */
+  /**
+   * Returns true if this member has no data, so that joining a different cluster would lose
+   * nothing.
+   */
   readonly holdsNothing: () => boolean;
   readonly signal: AbortSignal;
   readonly prover?: Prover | undefined;
 }
 
-/** `isOther`: it comes from a member of another cluster. */
+/**
+ * Result of one join attempt. `isWrongCluster` is true if a member of a different cluster
+ * responded.
+ */
 interface Answer extends JoinAnswerMessage {
   readonly isOther?: boolean;
 }
 
-/** The leader answers when the change is committed. */
+/** Timeout of a join request. The leader responds only after the membership change is committed. */
 const ASK_MS = 3_000;
-/** After so long a cluster of which nobody answers counts as gone, where another one does. */
+/**
+ * If only members of another cluster have responded for this long, the intended cluster is
+ * considered gone.
+ */
 const GONE_MS = 10_000;
 const ROUND_MS = 100;
 const REPORT_MS = 5_000;
 
 /**
- * Resolves when this member votes, or stays a learner for good. Rejects with REMOVED, with ABORTED, and with WRONG_CLUSTER when
- * members of another cluster alone are left there.
+ * Joins a running cluster. Resolves when this member has become a voter or a permanent learner.
+ * Rejects with REMOVED, with ABORTED, or with WRONG_CLUSTER if only members of another cluster
+ * remain at the join addresses.
  */
 export async function joinCluster(options: JoinOptions): Promise<void> {
   const { logger, signal, progress } = options;
   let reportAt = performance.now() + REPORT_MS / 10;
-  /** Of a member rather than of an address where none answers: it says what helps. */
+  /**
+   * The response to log next. A member's response is preferred over a connection error, because it
+   * is more informative.
+   */
   let reason: JoinAnswerMessage | undefined;
   let heardAt = performance.now();
   for (let turn = 0; ; turn++) {
@@ -93,7 +107,10 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
   }
 }
 
-/** Another member at each turn. A name may stand for all of them, this one included. */
+/**
+ * Sends a join request to the next member in round-robin order. Skips this member's own addresses,
+ * because one DNS name may resolve to all members.
+ */
 async function askNext(turn: number, options: JoinOptions): Promise<Answer> {
   const { via, self } = options;
   const addresses = await Promise.all([self.peerAddress, ...via].map(addressesBehind));
@@ -128,16 +145,16 @@ async function askAt(address: string, { self, history, prover }: JoinOptions): P
 }
 
 interface Asked {
-  /** HOST:PORT of whoever asks. */
+  /** HOST:PORT from which the request came. */
   readonly from: string;
-  /** By what it has proven to be a member; undefined: by nothing. */
+  /** How the caller authenticated as a member. Undefined if it did not authenticate. */
   readonly proof: string | undefined;
-  /** Of the member that is asked. */
+  /** Cluster epoch of the member that receives the request. */
   readonly history: History;
   readonly handler: TransportHandler;
 }
 
-/** What a member does with such a question. */
+/** Validates a join request and submits it as a membership change. */
 export function answerJoin(
   request: JoinMessage,
   { from, proof, history, handler }: Asked,

@@ -1,7 +1,8 @@
 /**
- * A network in memory for the simulator: every directed pair of members is a cable that delays, loses, repeats
- * and reorders frames by policy, and that can be cut or clogged by order. Time passes only through the injected
- * `schedule`; the same calls and the same policy give the same run.
+ * In-memory network for the simulator. Each directed pair of members has a channel that delays,
+ * drops, duplicates and reorders frames according to a policy, and that can be cut or clogged on
+ * demand. Time advances only through the injected `schedule`, so the same calls and policy produce
+ * the same run.
  */
 import { decodePeerMessages, PEER_PROTOCOL_VERSION } from '../codec/peer.js';
 import { assert } from '../lib/assert.js';
@@ -26,11 +27,11 @@ import {
 export interface MemoryNetworkOptions {
   readonly schedule: (delayMs: number, fn: () => void) => void;
   readonly policy: NetworkPolicy;
-  /** Told of every frame that arrives, before it is taken. */
+  /** Called for every frame that arrives, before it is delivered. */
   readonly arrived?: (from: MemberId, to: MemberId, bytes: Uint8Array) => void;
 }
 
-/** A half-open link is noticed by unanswered pings. */
+/** Time until missed pings reveal a half-open link. */
 const HALF_OPEN_MS = 2_000;
 
 interface InFlight {
@@ -39,13 +40,18 @@ interface InFlight {
   arrived: boolean;
 }
 
-/** One direction between two members. */
+/** A one-way network path between two members. */
 interface Cable {
   cut: boolean;
-  /** Rises with every cut: tells a cut that lasted from one that was healed and made again. */
+  /**
+   * Incremented on every cut, to distinguish a lasting cut from one that was healed and cut again.
+   */
   cuts: number;
   clogged: boolean;
-  /** In order of sending; the head leaves when it has arrived and the cable is not clogged. */
+  /**
+   * Frames in send order. The first is delivered once it has arrived and the channel is not
+   * clogged.
+   */
   queue: InFlight[];
 }
 
@@ -58,7 +64,7 @@ export class MemoryNetwork {
     this.options = options;
   }
 
-  /** A member's process starts. One that still runs under the same id is killed first. */
+  /** Starts a member's transport. A running one with the same ID is killed first. */
   join(options: MemoryTransportOptions): MemoryTransport {
     this.kill(options.self.id);
     const transport = new MemoryTransport(this, options);
@@ -70,7 +76,7 @@ export class MemoryNetwork {
     return this.#members.get(id);
   }
 
-  /** The process ends without a word; what is on its way to it is lost. */
+  /** Simulates a crash of the member's process. Frames in flight to it are lost. */
   kill(id: MemberId): void {
     const killed = this.#members.get(id);
     if (killed === undefined) return;
@@ -87,19 +93,19 @@ export class MemoryNetwork {
       return;
     }
     this.options.schedule(seenMs, () => {
-      // The word of the close travels the same cable.
+      // The close notification travels over the same channel, so a partition hides it.
       if (this.isOpen(observer.id, killed.id)) observer.seeClose(killed);
       else notice();
     });
   }
 
-  /** Frames from one to the other are lost from here on. */
+  /** Partitions one direction: frames from `from` to `to` are lost from now on. */
   cut(from: MemberId, to: MemberId): void {
     const cable = this.#cable(from, to);
     if (cable.cut) return;
     cable.cut = true;
     const cuts = ++cable.cuts;
-    // A link needs both directions: pings go one way, their answers the other.
+    // A link needs both directions, because pings travel one way and pongs the other.
     this.options.schedule(HALF_OPEN_MS, () => {
       if (!cable.cut || cable.cuts !== cuts) return;
       this.#giveUp(from, to);
@@ -113,7 +119,7 @@ export class MemoryNetwork {
     this.#members.get(to)?.dial(from);
   }
 
-  /** Frames stop where they are, and nobody notices. */
+  /** Stalls one direction: frames are held back, and neither side detects it. */
   clog(from: MemberId, to: MemberId): void {
     this.#cable(from, to).clogged = true;
   }
@@ -124,17 +130,17 @@ export class MemoryNetwork {
     this.#drain(from, cable);
   }
 
-  /** Whether a connection between the two can be made now. */
+  /** Returns whether the two members can currently connect to each other. */
   isOpen(from: MemberId, to: MemberId): boolean {
     return !this.#cable(from, to).cut && !this.#cable(to, from).cut;
   }
 
-  /** A member began to listen: those that wait for it dial. */
+  /** Makes the other members dial a member that has started listening. */
   announce(id: MemberId): void {
     for (const other of this.#members.values()) if (other.id !== id) other.dial(id);
   }
 
-  /** Invariant: each delivery decodes a copy of its own, as if read from a socket. */
+  /** Sends a frame. Each delivery decodes its own copy of the bytes, as if read from a socket. */
   transmit(from: MemberId, target: MemoryTransport, bytes: Uint8Array): void {
     const cable = this.#cable(from, target.id);
     if (this.#members.get(target.id) !== target) this.#refuse(from, target);
@@ -154,7 +160,10 @@ export class MemoryNetwork {
     }
   }
 
-  /** Whoever runs there now knows nothing of a connection to one before it. */
+  /**
+   * Simulates a connection reset: the target has restarted and does not know its predecessor's
+   * connections.
+   */
   #refuse(from: MemberId, gone: MemoryTransport): void {
     if (!this.#members.has(gone.id)) return;
     this.options.schedule(this.options.policy.dialMs(from, gone.id), () => {
@@ -162,7 +171,7 @@ export class MemoryNetwork {
     });
   }
 
-  /** One way of a request or an answer outside the links. */
+  /** Simulates the one-way trip of a request or response that does not use the peer links. */
   hop(from: MemberId, to: MemberId): Promise<void> {
     return new Promise((resolve, reject) => {
       this.options.schedule(this.options.policy.dialMs(from, to), () => {
@@ -172,7 +181,10 @@ export class MemoryNetwork {
     });
   }
 
-  /** What was once sent arrives again, now, at whoever runs under that id: nothing that an earlier life heard may count. */
+  /**
+   * Redelivers an old frame immediately to the process that now has the ID `to`. Used to check that
+   * messages from before a restart are ignored.
+   */
   replay(from: MemberId, to: MemberId, bytes: Uint8Array): void {
     const target = this.#members.get(to);
     if (target === undefined) return;
@@ -211,19 +223,23 @@ export class MemoryNetwork {
 interface MemoryTransportOptions {
   readonly self: { readonly id: MemberId; readonly name: string };
   readonly history: History;
-  /** For show; members are found by id. */
+  /** For display only; members are looked up by ID. */
   readonly address?: string;
 }
 
 /**
- * One member's end of a `MemoryNetwork`: links that come up by dialing, are lost when the other side dies or the
- * cable stays cut, and come up again. Messages pass the real codec both ways. No timers and no clock of its own.
+ * One member's endpoint on a `MemoryNetwork`. Links are established by dialing, are lost when the
+ * peer dies or the channel stays cut, and are then reestablished. Messages are encoded and decoded
+ * with the real codec. It has no timers or clock of its own.
  */
 export class MemoryTransport implements Transport {
   readonly address: string;
   readonly #network: MemoryNetwork;
   readonly #options: MemoryTransportOptions;
-  /** The processes at the other ends; another one under the same id is another link. */
+  /**
+   * The peer transports that are currently linked. A restarted peer with the same ID needs a new
+   * link.
+   */
   readonly #links = new Map<MemberId, MemoryTransport>();
   #peers = new Set<MemberId>();
   #handler: TransportHandler | undefined;
@@ -306,15 +322,18 @@ export class MemoryTransport implements Transport {
     return Promise.resolve();
   }
 
-  // ---- What the network calls. ----
+  // The methods below are called by `MemoryNetwork`.
 
-  /** No call reaches the handler from here on. */
+  /** Marks the process as dead. The handler receives no further calls. */
   die(): void {
     this.#alive = false;
     this.#links.clear();
   }
 
-  /** Tries to link, unless linked; if it fails, `announce` and `heal` bring the next try. */
+  /**
+   * Tries to connect unless already linked. After a failure, `announce` or `heal` triggers the next
+   * attempt.
+   */
   dial(to: MemberId): void {
     if (!this.#wants(to)) return;
     this.#network.options.schedule(this.#network.options.policy.dialMs(this.id, to), () =>
@@ -322,7 +341,7 @@ export class MemoryTransport implements Transport {
     );
   }
 
-  /** The other side's connections closed; whether it is gone, a new connection tells. */
+  /** Handles a connection closed by the peer, and probes whether the peer is down. */
   seeClose(killed: MemoryTransport): void {
     if (!this.#lose(killed)) return;
     const { schedule, policy } = this.#network.options;
@@ -330,7 +349,7 @@ export class MemoryTransport implements Transport {
     this.dial(killed.id);
   }
 
-  /** A close of our own. */
+  /** Closes the link from this side and redials. */
   giveUp(target: MemoryTransport): void {
     if (this.#lose(target)) this.dial(target.id);
   }
@@ -368,7 +387,10 @@ export class MemoryTransport implements Transport {
     target.#greeted(this);
   }
 
-  /** A peer that is not configured here yet is answered on its own stream. */
+  /**
+   * Reports an inbound link from a peer that is not configured here yet. Replies to it use that
+   * link.
+   */
   #greeted(caller: MemoryTransport): void {
     if (!this.#peers.has(caller.id)) this.#handler!.connected(caller.id);
   }
@@ -407,7 +429,7 @@ export class MemoryTransport implements Transport {
   }
 }
 
-/** A copy, as if read from a socket. */
+/** Returns a copy of the next checkpoint chunk, as if read from a socket. */
 async function nextChunk(source: AsyncIterator<CheckpointChunk>): Promise<CheckpointChunk> {
   const next = await source.next().catch((cause) => {
     throw new RollcallError('UNAVAILABLE', `checkpoint transfer: ${String(cause)}`, { cause });
@@ -419,41 +441,51 @@ async function nextChunk(source: AsyncIterator<CheckpointChunk>): Promise<Checkp
 
 export interface Delivery {
   readonly delayMs: number;
-  /** May arrive before what was sent earlier; otherwise a link keeps order, as a stream does. */
+  /**
+   * True if the frame may arrive before earlier frames. Otherwise the link preserves order, like
+   * TCP.
+   */
   readonly overtakes: boolean;
 }
 
 export interface NetworkPolicy {
-  /** When each copy of a frame arrives; none: it is lost. */
+  /**
+   * Returns one delivery for each copy of a frame that arrives. An empty list means that the frame
+   * is lost.
+   */
   deliveries(from: MemberId, to: MemberId, bytes: number): readonly Delivery[];
-  /** From dialing to an established link. */
+  /** Returns the time from dialing until the link is established. */
   dialMs(from: MemberId, to: MemberId): number;
-  /** When the observer sees the connections of a killed member close; `undefined`: never, its machine is gone. */
+  /**
+   * Returns the delay until the observer sees a killed member's connections close, or undefined if
+   * it never does because the machine is gone.
+   */
   closeSeenMs(killed: MemberId, observer: MemberId): number | undefined;
 }
 
-/** Everything arrives once, in order, at once. */
+/** A network without faults: every frame arrives exactly once, in order and without delay. */
 export const CALM_POLICY: NetworkPolicy = {
   deliveries: () => [{ delayMs: 0, overtakes: false }],
   dialMs: () => 0,
   closeSeenMs: () => 0,
 };
 
-/** Chances are out of 10 000. */
+/** Fault settings with all faults disabled. Probabilities are out of 10,000. */
 export const NO_FAULTS = {
   delayMsMax: 1,
   loss: 0,
   duplicate: 0,
   overtake: 0,
-  /** That nobody sees the connections of a killed member close. */
+  /** Probability that a peer does not see a killed member's connections close. */
   silentDeath: 0,
 };
 
 const CERTAIN = 10_000;
 
 /**
- * What a network in memory does to frames, decided by a random source that the caller seeds: the same seed gives
- * the same network. Cutting, clogging and killing are orders to `MemoryNetwork`, not chances.
+ * Creates a network policy that injects random faults. The caller seeds `random`, so the same seed
+ * gives the same behavior. Cuts, clogs and kills are not random; they are explicit calls on
+ * `MemoryNetwork`.
  */
 export function createRandomPolicy(
   random: Random,

@@ -1,9 +1,9 @@
 /**
- * What keeps strangers out of the peer port: before a link or a call begins on a connection, both sides introduce
- * themselves and prove it, by a certificate, by the join secret of their cluster, or by both. The same at both ends,
- * whoever dialed. Whoever is refused hears why, and so does the log at both ends. A member that demands no secret lets
- * others in without one, and still proves its own to whoever has one too: so a running cluster gets its secret one
- * member after the other.
+ * Mutual authentication on the peer port. Before a link or gRPC call starts, both sides send an
+ * introduction and authenticate with a certificate, the cluster's join secret, or both. The checks
+ * are the same in both directions. A rejected peer is told the reason, and both sides log it. A
+ * member that does not require the secret admits peers without one, but still proves its own to
+ * peers that have one, so that a secret can be rolled out one member at a time.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -35,28 +35,33 @@ import {
 
 export interface ProverOptions {
   readonly self: { readonly id: MemberId; readonly name: string };
-  /** What its operator calls the cluster. */
+  /** The cluster name that the operator configured. */
   readonly cluster: string;
   readonly secret?: JoinSecret | undefined;
   readonly tls?: { readonly source: CredentialSource; readonly mode: TlsMode } | undefined;
-  /** Somebody has another secret, and is let in while none is required. */
+  /**
+   * Called when a peer has a different join secret but is admitted because no secret is required.
+   */
   readonly unproven?: (problem: string) => void;
 }
 
 interface DialOptions {
-  /** The name of the member that is to answer; left out: whoever is there. */
+  /** Name of the member that must respond. If omitted, any member is accepted. */
   readonly wanted?: string | undefined;
   readonly timeoutMs?: number;
 }
 
-/** A connection that both sides may use. */
+/** A peer connection that has passed the authentication handshake. */
 interface Proven {
   readonly socket: Socket;
-  /** At the other end; undefined: it did not have to prove anything, and has not. */
+  /**
+   * The peer's authenticated identity. Undefined if authentication was optional and the peer did
+   * not authenticate.
+   */
   readonly who: ProvenMember | undefined;
 }
 
-/** Where there is no secret. */
+/** The empty proof, sent when either side has no join secret. */
 const NO_PROOF = new Uint8Array(0);
 
 export class Prover {
@@ -66,17 +71,17 @@ export class Prover {
     this.#options = options;
   }
 
-  /** Undefined: this member speaks no TLS. */
+  /** The TLS credentials, or undefined if this member does not use TLS. */
   get credentials(): CredentialSource | undefined {
     return this.#options.tls?.source;
   }
 
-  /** Whether members may come without a word about themselves. */
+  /** Whether peers may connect without authenticating. */
   get isOpen(): boolean {
     return !this.#needsSecret && !this.#needsTls;
   }
 
-  /** What is told to whoever does not even try. */
+  /** The error message for a peer that does not attempt to authenticate. */
   get demand(): string {
     const { self, cluster } = this.#options;
     const [what, how] = this.#needsTls
@@ -85,7 +90,10 @@ export class Prover {
     return `${self.name} speaks only to members of ${cluster} that ${what}: start them with ${how}`;
   }
 
-  /** Of a connection that this member makes. Rejects with a Refusal, or when the connection is lost; it is closed then. */
+  /**
+   * Authenticates an outbound connection. Rejects with a PeerRejectedError, or with another error
+   * if the connection is lost; in both cases the connection is closed.
+   */
   async dial(connection: Socket, options: DialOptions = {}): Promise<Proven> {
     const { wanted = '', timeoutMs = PEER_PROOF_MS_MAX } = options;
     const { tls, secret } = this.#options;
@@ -103,7 +111,10 @@ export class Prover {
     });
   }
 
-  /** Of a connection that came. As `dial`; the one that dialed proves itself first, so that strangers learn nothing. */
+  /**
+   * Authenticates an inbound connection, and rejects like `dial`. The dialing side sends its proof
+   * first, so that an unauthenticated peer learns nothing.
+   */
   admit(socket: Socket): Promise<Proven> {
     return this.#converse(new Conversation(socket, PEER_PROOF_MS_MAX), '', async (talk, own) => {
       const first = await talk.hear();
@@ -166,13 +177,19 @@ export class Prover {
     return `${self.name} has a join secret and ${name} has none: start both with the same --join-secret-file`;
   }
 
-  /** Only of a secret that both have. */
+  /**
+   * Computes the join secret proof for one side. The proof is empty unless both sides have a
+   * secret.
+   */
   #proof({ hasSecret }: Introduction, side: keyof Introductions, both: Introductions): Uint8Array {
     const { secret } = this.#options;
     return hasSecret && secret ? proofOf(secret.value.reveal(), side, both) : NO_PROOF;
   }
 
-  /** Whether that one knows the secret. Refuses who does not where it must. */
+  /**
+   * Returns whether the peer proved that it knows the join secret. Throws if its proof is wrong and
+   * the secret is required.
+   */
   #check({ name }: Introduction, shown: Uint8Array, expected: Uint8Array): boolean {
     if (isProof(shown, expected)) return expected !== NO_PROOF;
     const { self, unproven } = this.#options;
@@ -201,27 +218,28 @@ function expect(kind: FrameKind, frame: Frame): Uint8Array {
 }
 
 /**
- * What two members say of themselves before anything else, where they have to prove it, and the proof that both know
- * the join secret. The secret never travels: each side shows a MAC over who speaks and all that both have said, drawn
- * numbers included, so that no answer fits another connection, another pair or the other direction. Whoever has the address
- * of a member that is gone cannot pass them on to one that lives: they say whom they are for.
+ * The first handshake message, in which a member states its identity. It is followed by a proof of
+ * the join secret. The secret itself is never sent: each side sends an HMAC over its role and both
+ * introductions, including their nonces, so a proof cannot be replayed on another connection,
+ * between other members or in the other direction. An attacker at the address of a departed member
+ * cannot relay it to a live one, because the introduction names the intended recipient.
  */
 export interface Introduction {
-  /** What its operator calls the cluster. */
+  /** The cluster name that the operator configured. */
   readonly cluster: string;
   readonly memberId: MemberId;
   readonly name: string;
-  /** Whom it means to speak with, where it knows the name; else empty. */
+  /** Name of the intended recipient, or empty if it is unknown. */
   readonly wanted: string;
-  /** Whether it was given a join secret. */
+  /** Whether the sender is configured with a join secret. */
   readonly hasSecret: boolean;
-  /** Drawn for this connection. */
+  /** Random bytes, generated for this connection. */
   readonly nonce: Uint8Array;
 }
 
-/** It is who it says. */
+/** A peer whose claimed identity has been verified. */
 export interface ProvenMember extends Introduction {
-  /** For people: what has shown that. */
+  /** Human-readable description of how the peer authenticated. */
   readonly by: string;
 }
 
@@ -239,7 +257,9 @@ export function encodeIntroduction(introduction: Introduction): Uint8Array {
   return writer.finish();
 }
 
-/** Later versions may append fields: what follows the known ones is skipped. */
+/**
+ * Decodes an introduction. Trailing bytes are ignored, so that later versions can append fields.
+ */
 function decodeIntroduction(bytes: Uint8Array): Introduction | undefined {
   return decodeWith(bytes, (reader) => {
     const cluster = reader.text(PEER_TEXT_BYTES_MAX);
@@ -253,7 +273,7 @@ function decodeIntroduction(bytes: Uint8Array): Introduction | undefined {
   });
 }
 
-/** As they went over the connection. */
+/** The introductions of both sides, exactly as they were sent on the wire. */
 interface Introductions {
   readonly dialing: Uint8Array;
   readonly dialed: Uint8Array;
@@ -275,21 +295,25 @@ export function isProof(shown: Uint8Array, expected: Uint8Array): boolean {
   return shown.length === expected.length && timingSafeEqual(shown, expected);
 }
 
-/** One of the two does not want to speak with the other; dialing again soon will not help. */
+/** One side rejected the other during the handshake. Redialing soon will not help. */
 export class Refusal extends Error {}
 
-/** For the last word to leave, and for the other side to end as well. */
+/** Time allowed for the final frame to be flushed and for the peer to close its side. */
 const CLOSE_GRACE_MS = 100;
 
 /**
- * The first words over a connection between members, one frame at a time, before a link or a call begins on it. Either
- * side ends it with a reason that both can show. Afterwards the connection is as if nothing had been said.
+ * Exchanges the authentication frames on a peer connection, one at a time, before a link or gRPC
+ * call starts. Either side can abort with a reason that both can log. Afterwards the socket can be
+ * used like a fresh connection.
  */
 export class Conversation {
   readonly #socket: Socket;
   readonly #reader = new FrameReader((frame) => this.#take(frame));
   readonly #stopWaiting: () => void;
-  /** One frame is awaited at a time, and none comes before it was asked for. */
+  /**
+   * The received frame that has not been consumed yet. The handshake is lock-step, so there is at
+   * most one.
+   */
   #heard: Frame | undefined;
   #failure: Error | undefined;
   #wake: () => void = () => {};
@@ -309,7 +333,10 @@ export class Conversation {
     this.#socket.write(encodeFrame(kind, [payload]));
   }
 
-  /** Rejects with a Refusal when the other side ends it with a reason, with another error when it is lost. */
+  /**
+   * Waits for the next frame. Rejects with a PeerRejectedError if the peer aborts with a reason, or
+   * with another error if the connection is lost.
+   */
   async hear(): Promise<Frame> {
     if (this.#heard === undefined && this.#failure === undefined) {
       await new Promise<void>((resolve) => {
@@ -323,14 +350,14 @@ export class Conversation {
     return frame;
   }
 
-  /** Leaves the connection, paused, to whoever goes on with it. */
+  /** Ends the handshake and returns the paused socket to the caller. */
   leave(): Socket {
     this.#socket.pause();
     this.#release();
     return this.#socket;
   }
 
-  /** Ends the connection; a refusal of this side is told to the other. */
+  /** Closes the connection. If `error` is a rejection, its reason is sent to the peer first. */
   end(error: unknown): void {
     const socket = this.#socket;
     this.#release();
@@ -369,12 +396,15 @@ export class Conversation {
   readonly #closed = (): void => this.#fail(new Error('closed by the other side'));
 }
 
-/** Members are all of one kind. */
+/** Peers are always Rollcall members, so older TLS versions are not needed. */
 const MIN_VERSION = 'TLSv1.3';
-/** HTTP/2 runs over nothing else; links do not mind. */
+/** gRPC requires the "h2" ALPN protocol; peer links ignore it. */
 const PROTOCOLS = ['h2'];
 
-/** Rejects with a Refusal when the other side speaks no TLS, or did not like ours. The connection is closed then. */
+/**
+ * Starts TLS on an outbound connection. Rejects with a PeerRejectedError if the peer does not use
+ * TLS or rejects the handshake, and then closes the connection.
+ */
 function dialTls(
   connection: Socket,
   { cert, key, ca }: Credentials,
@@ -386,7 +416,8 @@ function dialTls(
     const socket = connect({ socket: connection, ...terms, ...options });
     const fail = (error: NodeJS.ErrnoException): void => {
       stopWaiting();
-      // One that was only cut off may be let in at the next try.
+      // Only TLS errors count as rejections. After a dropped connection, the next attempt may
+      // succeed.
       const isTold = error.code?.startsWith('ERR_SSL') === true;
       reject(isTold ? new Refusal(dialProblem(error, nameOf(connection))) : error);
       connection.destroy();
@@ -426,7 +457,10 @@ export function acceptTls({ source, secured, failed }: AcceptorOptions): TlsAcce
 const nameOf = (socket: Socket): string =>
   socket.remoteAddress === undefined ? 'the other side' : originOf(socket);
 
-/** Why the certificate of the other side does not prove what it says of itself. `isDialed`: by this side. */
+/**
+ * Returns an error message if the peer's certificate is untrusted or does not match its
+ * introduction. `isOutbound` is true if this member dialed.
+ */
 function certificateError(
   socket: TLSSocket,
   { cluster, name }: Introduction,

@@ -1,7 +1,8 @@
 /**
- * The port that members dial: binds once, before the founding meeting, and stays bound until the member closes, so that
- * no peer ever meets a closed port in between. Links and the rare calls of gRPC come to it alike, told from each other by
- * what they say first. Knows nothing of what they mean.
+ * The listener on the peer port. It binds once, before cluster bootstrap, and stays bound until the
+ * member shuts down, so that peers never find the port closed in between. Peer links and the
+ * infrequent gRPC calls share the port and are distinguished by their first bytes. It does not
+ * interpret their content.
  */
 
 import type { Socket } from 'node:net';
@@ -52,9 +53,9 @@ export type JoinCall = ServerUnaryCall<JoinMessage, JoinAnswerMessage>;
 export type AskCall = ServerUnaryCall<AskMessage, AskAnswerMessage>;
 
 export interface PeerCalls {
-  /** `who` dialed, where members have to prove it. */
+  /** Handles an inbound peer link. `identity` is set if the peer authenticated. */
   link(socket: Socket, who?: Introduction): void;
-  /** Somebody wanted to speak as a member, and is none. */
+  /** Called when a connection to the peer port is rejected. */
   refused(why: { readonly peer: string; readonly reason: string }): void;
   fetchCheckpoint(call: FetchCall): void;
   meet(call: MeetCall, answer: sendUnaryData<MeetMessage>): void;
@@ -64,7 +65,7 @@ export interface PeerCalls {
 
 export type PeerServer = Awaited<ReturnType<typeof listenForPeers>>;
 
-/** For peers to end their streams in answer to the end of ours. */
+/** Time allowed on shutdown for peers to close their streams after ours are closed. */
 const CLOSE_GRACE_MS = 100;
 
 export async function listenForPeers(listen: string, calls: PeerCalls, prover: Prover) {
@@ -88,7 +89,8 @@ export async function listenForPeers(listen: string, calls: PeerCalls, prover: P
       if (by === 'link' || by === 'introduction') return calls.link(socket, who);
       if (by === 'call') return injector.injectConnection(socket);
       calls.refused({ peer: originOf(socket), reason: 'it speaks TLS, and this member does not' });
-      // It must hear that nobody speaks TLS here, in words that its TLS understands as such.
+      // Respond in plaintext, so that the peer's TLS library reports a recognizable "not TLS"
+      // error.
       turnAway(socket, new Uint8Array());
     });
   const entrance = createEntrance({ prover, room, welcome, refused: calls.refused });
@@ -98,11 +100,11 @@ export async function listenForPeers(listen: string, calls: PeerCalls, prover: P
   });
   return {
     address: listening.address,
-    /** That member speaks on the connection from there: strangers do not push it out. */
+    /** Protects a member's connection from being evicted by unauthenticated ones. */
     keep: (member: MemberId, place: string) => room.keep(member, place),
-    /** Who makes that call, where members have to prove it. */
+    /** Returns the authenticated identity of a gRPC caller, if it authenticated. */
     callerOf: (call: { getPeer(): string }) => room.whoIsAt(call.getPeer()),
-    /** Destroys what is still open after a short wait. */
+    /** Stops listening, and destroys connections that are still open after a short grace period. */
     close: (): Promise<void> => {
       listening.close();
       entrance.close();
@@ -138,14 +140,14 @@ function closeServer(server: Server): Promise<void> {
 interface EntranceOptions {
   readonly prover: Prover;
   readonly room: PeerRoom;
-  /** It may speak now as if it had just connected. */
+  /** Receives an admitted socket, which can be used like a fresh connection. */
   readonly welcome: (socket: Socket, who: ProvenMember | undefined) => void;
   readonly refused: (why: { readonly peer: string; readonly reason: string }) => void;
 }
 
 /**
- * The way into a port where a proof is wanted: whoever has spoken is asked for it, whoever has none is told why, and only
- * members come to what lies behind.
+ * Enforces authentication on the peer port. It runs the TLS and peer handshakes, rejects
+ * unauthenticated connections with a reason, and passes only admitted peers to `dispatch`.
  */
 function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
   const refusing = refuseCalls(prover.demand);
@@ -156,7 +158,7 @@ function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
       if (who !== undefined) room.prove(peer, who);
       welcome(socket, who);
     } catch (error) {
-      // Whoever only looked whether somebody lives here has gone without a word.
+      // Report only rejections. A liveness probe disconnects without completing the handshake.
       if (error instanceof Refusal) refused({ peer, reason: error.message });
     }
   };
@@ -179,20 +181,23 @@ function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
   return { take, close };
 }
 
-/** `introduction`: a member that proves itself before its link or call. */
+/**
+ * The protocol detected on a peer connection. `introduction` is the authentication handshake that
+ * precedes a link or gRPC call.
+ */
 type Opening = 'introduction' | 'link' | 'tls' | 'call';
 
-/** Members speak at once. */
+/** Timeout for the first bytes of a connection. Members send them immediately. */
 const FIRST_BYTES_TIMEOUT_MS = 2_000;
 
-/** Who speaks on a connection at the peer port, by its first bytes. */
+/** Detects the protocol of a connection to the peer port from its first bytes. */
 function whenSpoken(socket: Socket, next: (by: Opening) => void): void {
   const isEnough = (beginning: Buffer): boolean => openingOf(beginning) !== undefined;
   const terms = { timeoutMs: FIRST_BYTES_TIMEOUT_MS, isEnough };
   spoken.whenSpoken(socket, terms, (beginning) => next(openingOf(beginning) ?? 'link'));
 }
 
-/** Undefined: more must come. */
+/** Returns the protocol, or undefined if more bytes are needed. */
 function openingOf(beginning: Buffer): Opening | undefined {
   if (beginning[0] === spoken.TLS_HANDSHAKE) return 'tls';
   if (beginning[0] !== PREFACE[0]) return 'call';
@@ -200,10 +205,10 @@ function openingOf(beginning: Buffer): Opening | undefined {
   return kind && (kind === 'introduction' ? kind : 'link');
 }
 
-/** For the answer to be read. */
+/** How long a rejected connection stays open, so that the caller can read the error. */
 const STAY_MS = 1_000;
 
-/** Answers every call with the reason why the caller has to prove itself first, and does nothing else. */
+/** Creates a gRPC server that rejects every call with UNAUTHENTICATED and the given details. */
 function refuseCalls(details: string) {
   const server = new Server({
     'grpc.enable_channelz': 0,
@@ -229,13 +234,14 @@ function refuseCalls(details: string) {
 }
 
 /**
- * The connections at the peer port. Whoever reaches it may open as many as it likes, and each takes a descriptor,
- * without which the log cannot go on. So there is room for some; past it the oldest stranger gives way, or where nobody
- * has to prove anything the oldest that no member speaks on: one of the host that has most of them, so that a flood is in
- * nobody's way but its own. Members stay.
+ * Connection limiter for the peer port. Every connection uses a file descriptor, and the Raft log
+ * cannot be written without free ones. Above the limit, it evicts the oldest unauthenticated
+ * connection or, if there is none, the oldest that is not a member's link. It picks from the host
+ * with the most such connections, so that a flood only evicts its own. Members' links are never
+ * evicted.
  */
 export class PeerRoom {
-  /** By the place that they come from, in the order of their coming. */
+  /** Open sockets by remote address, oldest first. */
   readonly #open = new Map<string, Socket>();
   readonly #members = new Map<MemberId, string>();
   readonly #proven = new Map<string, ProvenMember>();
@@ -252,17 +258,23 @@ export class PeerRoom {
     if (this.#open.size > PEER_CONNECTIONS_MAX) this.#oldestStranger()?.destroy();
   }
 
-  /** Whoever speaks on the connection from there has proven to be that member. */
+  /** Records the identity with which the connection from `remoteAddress` authenticated. */
   prove(place: string, who: ProvenMember): void {
     if (this.#open.has(place)) this.#proven.set(place, who);
   }
 
-  /** Undefined: nobody had to prove anything there. */
+  /**
+   * Returns the identity of the connection from `remoteAddress`, or undefined if it did not
+   * authenticate.
+   */
   whoIsAt(place: string): ProvenMember | undefined {
     return this.#proven.get(place);
   }
 
-  /** That member speaks on the connection from there, and on no other. */
+  /**
+   * Marks the connection from `remoteAddress` as the member's only link, which exempts it from
+   * eviction.
+   */
   keep(member: MemberId, place: string): void {
     this.#members.set(member, place);
   }

@@ -1,7 +1,8 @@
 /**
- * The transport over gRPC. Owns the listening server from before the founding meeting to the end, one outgoing
- * link per configured peer, and the streams that peers opened to this member. A peer that is not configured here
- * yet (a new member hears from its leader before it knows the configuration) is answered on its own stream.
+ * The peer transport over TCP. It owns the peer listener (from before cluster bootstrap until
+ * shutdown), one outbound link per configured peer, and the inbound links. Messages to a peer that
+ * is not configured yet use that peer's inbound link, because a new member hears from the leader
+ * before it knows the configuration.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -59,31 +60,43 @@ import {
 } from './transport.js';
 
 export interface SocketTransportOptions {
-  /** HOST:PORT; port 0 takes a free one. */
+  /** Listen address as HOST:PORT. Port 0 picks a free port. */
   readonly listen: string;
   readonly self: { readonly id: MemberId; readonly name: string };
   readonly logger: Logger;
-  /** What its operator calls the cluster: members of one with another name are refused. */
+  /**
+   * The cluster name that the operator configured. Peers with a different cluster name are
+   * rejected.
+   */
   readonly cluster?: string;
-  /** Left out: this member asks nobody for a proof, and has none. */
+  /** If omitted, this member neither requires nor performs peer authentication. */
   readonly prover?: Prover | undefined;
 }
 
-/** `maxSupportedVersion` left out: that of this build. */
+/**
+ * Options for cluster bootstrap. `maxSupportedVersion` defaults to the newest cluster version of this
+ * build.
+ */
 export type MeetOptions = Omit<
   MeetingOptions,
   'cluster' | 'self' | 'logger' | 'prover' | 'maxSupportedVersion'
 > & { readonly maxSupportedVersion?: number };
 
-/** Of a caller who had proven himself: who it was is not known any more. */
+/** Error for a caller whose identity is no longer known because its connection has closed. */
 const GONE = 'its connection is gone';
 
-/** Members that were restarted together find each other by themselves before they are looked for. */
+/**
+ * Interval between searches for moved peers. It gives members that restart together time to
+ * reconnect normally first.
+ */
 const SEEK_PAUSE_MS = 2_000;
-/** They have just been started, all at once. */
+/** Timeout of a search probe. It is generous, because all members may have just started at once. */
 const SEEK_ANSWER_MS = 2_000;
 
-/** Binds at once; a taken port is RollcallError UNAVAILABLE. Then `meet`, then `start`. */
+/**
+ * Creates the transport and binds its port; throws RollcallError UNAVAILABLE if the port is in use.
+ * Call `bootstrap` and then `start` afterwards.
+ */
 export async function createSocketTransport(
   options: SocketTransportOptions,
 ): Promise<SocketTransport> {
@@ -96,17 +109,17 @@ export class SocketTransport implements Transport {
   readonly #options: SocketTransportOptions;
   readonly #prover: Prover;
   readonly #links = new Map<MemberId, PeerLink>();
-  /** Streams that peers opened; the latest one of each. */
+  /** The most recent inbound link of each peer. */
   readonly #inbound = new Map<MemberId, AcceptedLink>();
   readonly #streams = new Set<AcceptedLink>();
-  /** By peer, over streams that are gone. */
+  /** Accumulated traffic of closed links, per peer. */
   readonly #gone = new Map<MemberId, Traffic>();
-  /** Of this process; what others hear is drawn from it. */
+  /** Random secret of this process, from which the per-peer token in its hello is derived. */
   readonly #secret = randomBytes(32);
   readonly #refusals = new RefusalLog();
   readonly #closing = new AbortController();
   #peers: readonly ConfiguredMember[] = [];
-  /** Peer addresses of others, as this member's settings name them. */
+  /** The peer addresses of other members according to this member's startup settings. */
   #stated: readonly string[] = [];
   #server: PeerServer | undefined;
   #meeting: Meeting | undefined;
@@ -142,7 +155,10 @@ export class SocketTransport implements Transport {
     this.#server = await listenForPeers(listen, calls, this.#prover);
   }
 
-  /** The cluster this member belongs to, founding it with the others if there is none. Once, before `start`. */
+  /**
+   * Determines this member's cluster, and forms it with the other initial members if it does not
+   * exist. Call once, before `start`.
+   */
   async meet(options: MeetOptions): Promise<Founded> {
     assert(this.#meeting === undefined, 'meet is called once');
     const { self, logger } = this.#options;
@@ -175,10 +191,12 @@ export class SocketTransport implements Transport {
   }
 
   /**
-   * Looks for members that are not where the cluster believes them: when all have moved at once nobody is left who could tell
-   * where the others are. Until the transport closes. Never rejects.
+   * Searches the configured addresses for members that have moved. If all members change address at
+   * once, none of them can learn the new addresses from the cluster. Runs until the transport
+   * closes, and never rejects.
    *
-   * Invariant: settings say where to ask, never who is there. Only whoever answers counts, by his own id.
+   * Invariant: the settings only supply addresses to probe. A member's identity comes only from the
+   * ID in its response.
    */
   async #seekPeers(): Promise<void> {
     const { signal } = this.#closing;
@@ -196,7 +214,10 @@ export class SocketTransport implements Transport {
       this.#handler!.found?.(asMemberId(answer.memberId), peerAddress);
   }
 
-  /** Those at which no member is believed to be, while one is missing. */
+  /**
+   * Returns the configured addresses that belong to no known member. Empty while all peers are
+   * connected.
+   */
   #placesToSeek(): readonly string[] {
     if ([...this.#links.values()].every(({ isUp }) => isUp)) return [];
     const known = new Set(this.#peers.map(({ peerAddress }) => peerAddress));
@@ -225,7 +246,7 @@ export class SocketTransport implements Transport {
     else if (link === undefined) this.#inbound.get(to)?.send(encodePayloads(messages));
   }
 
-  /** Of every configured peer: whether it is linked, and what passed over the streams with it. */
+  /** Returns the connection state and total traffic of every configured peer. */
   traffic(): readonly PeerTraffic[] {
     return this.#peers.map(({ id }) => {
       const link = this.#links.get(id);
@@ -267,7 +288,7 @@ export class SocketTransport implements Transport {
     if (this.#closing.signal.aborted) return;
     this.#closing.abort();
     const links = [...this.#links].map(([id, link]) => this.#dropLink(id, link));
-    // First the port, then the streams: a peer that asks why finds nobody there.
+    // Close the listener before the links, so that a peer's liveness probe finds the port closed.
     const closed = this.#server?.close();
     for (const stream of this.#streams) stream.end('the member is closing');
     await Promise.all([closed, ...links]);
@@ -309,9 +330,10 @@ export class SocketTransport implements Transport {
   }
 
   /**
-   * Only who was dialed is believed: with the name of a member, anybody who reaches this port could end it. Another member
-   * may answer at that address, in a later history or as the successor of one that was replaced. Its word that this member
-   * was removed counts too.
+   * Handles the hello on an outbound link. Only dialed peers are trusted for this; otherwise any
+   * client that reaches the peer port and claims a member's name could stop this member. A
+   * different member may respond at the address, in a later cluster epoch or as the replacement of
+   * the old one. Its report that this member was removed is also accepted.
    */
   #met({ id, peerAddress }: ConfiguredMember, hello: PeerHello): void {
     const own = this.#hello(id);
@@ -372,7 +394,8 @@ export class SocketTransport implements Transport {
     this.#streams.delete(stream);
     const { peer } = stream;
     if (peer === undefined) return;
-    // Ids that strangers think of are without end.
+    // Track traffic only for configured peers, because an untrusted client could invent any number
+    // of IDs.
     if (this.#links.has(peer))
       this.#gone.set(peer, addTraffic(stream.traffic, this.#gone.get(peer)));
     if (this.#inbound.get(peer) === stream) this.#inbound.delete(peer);
@@ -390,7 +413,9 @@ export class SocketTransport implements Transport {
     void answerPeer(call.request, (question) => this.#handler!.asked(question), answer);
   }
 
-  /** Why a member of this cluster alone is answered, and whoever calls is none. */
+  /**
+   * Returns a gRPC error unless the caller is a member of this cluster, in the same cluster epoch.
+   */
   #callProblem(call: FetchCall | AskCall): Pick<ServiceError, 'code' | 'details'> | undefined {
     const wanted = historyOf(call.request);
     const isOurs =
@@ -403,7 +428,10 @@ export class SocketTransport implements Transport {
     return details === undefined ? undefined : { code: status.PERMISSION_DENIED, details };
   }
 
-  /** A removed member may have its proof still. Where nobody has to prove anything, nobody is a stranger. */
+  /**
+   * Returns an error unless the caller is a current member: a removed member may still have valid
+   * credentials. If authentication is optional, unauthenticated callers pass.
+   */
   #strangerProblem(caller: Introduction | undefined): string | undefined {
     if (caller === undefined) return this.#prover.isOpen ? undefined : GONE;
     const known = this.#peers.find(({ id }) => id === caller.memberId)?.name;

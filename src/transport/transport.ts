@@ -1,7 +1,8 @@
 /**
- * The port between a member and its peers. Messages may be lost (link down, queue full) and never block the
- * sender; on one established link, appends and forwards keep their order while votes, heartbeats and answers
- * may overtake them. Implementations: `socket-transport.ts`, and `memory-network.ts` for the simulator.
+ * The interface between a member and its peers. Sending never blocks, and messages may be lost
+ * (link down, queue full). On an established link, appends and forwarded writes stay in order,
+ * while votes, heartbeats and responses may overtake them. Implemented by `socket-transport.ts`,
+ * and by `memory-network.ts` for the simulator.
  */
 import { ByteWriter } from '../codec/byte-buffer.js';
 import { encodePeerMessage, estimateBytes } from '../codec/peer.js';
@@ -19,75 +20,104 @@ import type { ConfiguredMember } from '../model/raft-log.js';
 import type { Introduction } from './peer-auth.js';
 
 export interface Transport {
-  /** HOST:PORT that it really listens on. */
+  /** The address that the transport is actually bound to, as HOST:PORT. */
   readonly address: string;
-  /** Begins dialing; messages flow from here on. Called once. */
+  /** Starts dialing peers and delivering messages. Must be called exactly once. */
   start(handler: TransportHandler): void;
-  /** All members but this one: new ones are dialed, gone ones dropped, moved ones dialed again. */
+  /**
+   * Sets the list of other members. New peers are dialed, removed peers are dropped, and moved
+   * peers are redialed.
+   */
   setPeers(peers: readonly ConfiguredMember[]): void;
-  /** Ends the link that this member dialed: when it dials again, it hears what is remembered of it. */
+  /**
+   * Closes the member's inbound link. When it redials, the hello tells it what this member has
+   * recorded about it, such as its removal.
+   */
   dismiss(member: MemberId): void;
-  /** Never blocks, never throws; what cannot be sent now or soon is dropped. */
+  /**
+   * Sends messages to a peer. Never blocks or throws; messages that cannot be sent soon are
+   * dropped.
+   */
   send(to: MemberId, messages: readonly PeerMessage[]): void;
   /**
-   * The rows of the checkpoint at (index, term), on a connection of its own. Throws RollcallError when the
-   * transfer breaks; a new call with the last row's key goes on from there.
+   * Streams the rows of the checkpoint at (index, term) over a dedicated connection. Throws
+   * RollcallError if the transfer fails; call again with the last row's key to resume.
    */
   fetchCheckpoint(from: MemberId, request: CheckpointRequest): AsyncIterable<CheckpointChunk>;
-  /** Answers what that member says, on a connection of its own. Rejects with UNAVAILABLE when it says nothing in time. */
+  /**
+   * Forwards a request to a member over a dedicated connection and returns its response. Rejects
+   * with UNAVAILABLE on timeout.
+   */
   ask(member: MemberId, question: PassedQuestion, timeoutMs: number): Promise<Uint8Array>;
-  /** Ends within a second. Nothing is received afterwards. */
+  /** Closes the transport within one second. No messages are delivered afterwards. */
   close(): Promise<void>;
 }
 
 export interface TransportHandler {
-  /** Entry bytes inside may be views on a received buffer, which nobody else writes to. */
+  /**
+   * Delivers messages from a peer. Entry bytes may be views of a receive buffer, which is never
+   * modified afterwards.
+   */
   receive(from: MemberId, messages: readonly PeerMessage[]): void;
-  /** What is sent from now on can arrive; what was sent before may be lost. */
+  /**
+   * Called when a link to the peer is established. Messages sent before this may have been lost.
+   */
   connected(peer: MemberId): void;
   /**
-   * An established link was closed by the other side, and a new connection was refused or stayed silent for
-   * 50 ms. Never for a close of our own. At most once per loss.
+   * Called when the peer closed an established link and a new connection was refused or got no
+   * response for 50 ms. Never called for a local close, and at most once per connection loss.
    */
   peerDown(peer: MemberId): void;
-  /** A member that was dialed serves a later history of this cluster: the one that is served here has ended. */
+  /**
+   * Called when a dialed peer is in a later epoch of this cluster, which means that the local
+   * cluster epoch has ended.
+   */
   superseded(by: History): void;
-  /** No entry was ever written here: it waits to join. Unset: it may hold some. */
+  /**
+   * Returns true if this member has never written a log entry and is waiting to join. If not
+   * implemented, the member is assumed to have data.
+   */
   holdsNothing?(): boolean;
-  /** For a peer that dials, which may have come back with an old copy of its disk. */
+  /**
+   * Returns what this member has recorded about a dialing peer, so that the peer can detect that it
+   * restarted from an old copy of its disk.
+   */
   recall(peer: MemberId): Remembered | undefined;
-  /** A member that was dialed remembers this of the member here. */
+  /** Called with what a dialed peer has recorded about this member. */
   reminded(of: Remembered): void;
-  /** Another member was looked for at that address, and this one answers there. Unset: nobody wants to know. */
+  /** Called when a member responds at an address where it was not expected. Optional. */
   found?(member: MemberId, address: string): void;
-  /** A newcomer asks to join, through this member. */
+  /** Handles a join request that a new member sent to this member. */
   changeMembers(
     request: MembershipRequest,
     timeoutMs: number,
     answer: (answer: MembershipAnswer) => void,
   ): void;
-  /** A client's question about the member here. */
+  /** Handles a client request about this member that another member forwarded. */
   asked(question: PassedQuestion): Promise<Uint8Array>;
-  /** Failing, or ending without a chunk that is `done`, breaks the transfer. */
+  /**
+   * Produces the chunks of a checkpoint. The transfer fails if the iterable throws or ends before a
+   * chunk marked `done`.
+   */
   serveCheckpoint(request: CheckpointRequest): AsyncIterable<CheckpointChunk>;
 }
 
 export interface CheckpointRequest {
   readonly index: Index;
   readonly term: Term;
-  /** Rows after this key only: an interrupted transfer goes on. */
+  /** If set, only rows after this key are sent. Used to resume an interrupted transfer. */
   readonly afterKey: Uint8Array | undefined;
 }
 
 export interface CheckpointChunk {
-  /** In the first chunk of a transfer only. */
+  /** Checkpoint metadata, present only in the first chunk of a transfer. */
   readonly meta?: Uint8Array;
   readonly rows: Uint8Array;
-  /** The last chunk. */
+  /** True for the last chunk of the transfer. */
   readonly done: boolean;
 }
 
-/** How long a new connection may stay silent before the peer counts as down. */
+/** How long a probe connection may go without a response before the peer is considered down. */
 export const PROBE_SILENCE_MS = 50;
 
 export interface Traffic {
@@ -97,21 +127,21 @@ export interface Traffic {
 
 export interface PeerTraffic extends Traffic {
   readonly id: MemberId;
-  /** What is sent to it now can arrive. */
+  /** True if a link to the peer is currently established. */
   readonly isConnected: boolean;
 }
 
 export const NO_TRAFFIC: Traffic = { sent: 0, received: 0 };
 
-/** Bytes that passed between this member and its peers, over all streams since the start. */
+/** Adds two byte counts. Used to total a peer's traffic over all connections since startup. */
 export function addTraffic(a: Traffic, b: Traffic | undefined): Traffic {
   if (b === undefined) return a;
   return { sent: a.sent + b.sent, received: a.received + b.received };
 }
 
 /**
- * Why two members may not talk, or undefined when they may: what they say of themselves before anything else is believed.
- * `peer`: who was dialed; left out when the other side dialed.
+ * Validates a peer's hello against the local one. Returns an error if the two members must not
+ * communicate, otherwise undefined. `peer` is the ID that was dialed; omit it for inbound links.
  */
 export function helloProblem(
   hello: PeerHello,
@@ -136,8 +166,9 @@ export function helloProblem(
 }
 
 /**
- * Why what somebody says of itself is not so, where it has proven who it is. A certificate holds a name and no id, so
- * the id must be that of the name: `known` is what the member with it is called, where that is known.
+ * Returns an error if a peer's claimed identity differs from its authenticated one. A certificate
+ * contains a name but no ID, so the ID must also belong to that name: `registeredName` is the name
+ * of the member with that ID, if known.
  */
 export function otherProblem(
   said: { readonly memberId: string; readonly name: string },
@@ -152,18 +183,21 @@ export function otherProblem(
   return `${name} speaks with the id of ${known}`;
 }
 
-/** Where one does not say what its cluster is called, nothing tells them apart. */
+/** Returns whether the cluster names differ. A hello without a cluster name matches any name. */
 function areNamedApart({ cluster }: PeerHello, other: PeerHello): boolean {
   return cluster !== undefined && other.cluster !== undefined && cluster !== other.cluster;
 }
 
-/** It serves a history of a cluster that went on as the other's: under its name, for a copy may be tried out under another. */
+/**
+ * Returns whether the cluster epoch in `hello` was superseded by the one in `other`. The cluster
+ * names must match, because a restored copy may be tested under another name.
+ */
 export function isOutdated(hello: PeerHello, other: PeerHello): boolean {
   if (hello.history === undefined || other.history === undefined) return false;
   return !areNamedApart(hello, other) && isLaterHistory(other.history, hello.history);
 }
 
-/** Raft messages that do not come from that peer for this member are not delivered. */
+/** Drops Raft messages whose sender is not `from` or whose recipient is not `to`. */
 export function keepAddressed(
   messages: readonly PeerMessage[],
   from: MemberId,
@@ -181,10 +215,16 @@ export interface Payload {
   readonly bytes: Uint8Array;
 }
 
-/** A commit must not overtake the entries that it speaks of. */
+/**
+ * Raft message types that must stay in order: a commit must not overtake the entries that it
+ * covers.
+ */
 const ORDERED: ReadonlySet<string> = new Set(['append', 'commit']);
 
-/** Whether the order of these among each other matters, or their size would delay others. */
+/**
+ * Returns 'bulk' for messages that must stay in order or are large enough to delay others, and
+ * 'urgent' for the rest.
+ */
 function laneOf(message: PeerMessage): Lane {
   switch (message.type) {
     case 'raft':
@@ -198,7 +238,10 @@ function laneOf(message: PeerMessage): Lane {
   }
 }
 
-/** Neighbours of one lane share a payload until it is long enough to stand alone. */
+/**
+ * Encodes messages for sending. Consecutive messages of the same priority are batched into one
+ * payload until it reaches PEER_CHUNK_BYTES.
+ */
 export function encodePayloads(messages: readonly PeerMessage[]): Payload[] {
   const payloads: Payload[] = [];
   let writer: ByteWriter | undefined;

@@ -1,4 +1,4 @@
-/** What can be done to instances and sessions, each with its question and the way back. */
+/** The web UI's actions on instances and sessions, each with its confirmation dialog and undo. */
 
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
@@ -39,7 +39,9 @@ function untilText(choice: string): string {
   return ` until ${momentToMinute(present + length, present)}`;
 }
 
-/** Callers must have somebody left: that is worked out here, and said before the click. */
+/**
+ * Opens the confirmation dialog for a drain. It warns beforehand if no instance would remain UP.
+ */
 export function askDrain(service: ServiceRow, instances: readonly InstanceRow[]): void {
   const ids = instances.map(({ id }) => id);
   const [first = ''] = ids;
@@ -92,7 +94,10 @@ async function drain(service: string, ids: readonly string[], answers: Answers):
   };
 }
 
-/** Gives back what was taken, so nothing is asked before. */
+/**
+ * Removes the overrides of instances. It needs no confirmation, because it only undoes an earlier
+ * action.
+ */
 export async function undrain(service: string, ids: readonly string[]): Promise<void> {
   try {
     for (const id of ids) await act('DELETE', pathOf(service, id, 'override'));
@@ -133,7 +138,7 @@ export function askTakeOff({ name }: ServiceRow, { id }: InstanceRow): void {
 
 const NAMED_MAX = 10;
 
-/** Instances by their names, locks and other nodes by their paths. */
+/** Lists the nodes that a session owns: instances by name, and locks and other nodes by path. */
 function Held({ id }: { readonly id: number }) {
   const paths = useSignal<readonly string[]>([]);
   useEffect(() => {
@@ -143,7 +148,7 @@ function Held({ id }: { readonly id: number }) {
         (found) => {
           paths.value = found.paths;
         },
-        // The number of them stands above.
+        // Ignore the error: the dialog already shows the number of nodes.
         () => {},
       );
   }, [id]);

@@ -1,11 +1,14 @@
-/** Asks the member that showed this page, and tells what went wrong in its own words. Everything is relative to the page. */
+/**
+ * The web UI's HTTP client. It sends requests to the member that served the page, using relative
+ * URLs, and reports errors with the member's own messages.
+ */
 import { place, type Query, withQuery } from './router.js';
 import { keyHeaders } from './session-keys.js';
 
-/** What a member says of a failure: a problem document, or that nobody answered. */
+/** A failed request: either a problem document from the member, or no response at all. */
 export class Refusal extends Error {
   readonly code: string;
-  /** Whether what was asked may have happened all the same. */
+  /** Whether the request may have taken effect despite the error. */
   readonly isUnknown: boolean;
 
   constructor(code: string, detail: string, isUnknown: boolean) {
@@ -24,17 +27,17 @@ export interface Asking {
   readonly signal?: AbortSignal;
 }
 
-/** Throws a Refusal unless the answer is what was asked for. A change is never sent twice. */
+/** Sends a request, and throws an `ApiError` unless it succeeds. Writes are never retried. */
 export async function ask(path: string, asking: Asking = {}): Promise<Response> {
   const isWrite = (asking.method ?? 'GET') !== 'GET';
   const namespace = place.peek().query.namespace;
-  // Only until an answer begins: a stream has no end.
+  // The timeout applies only until the response starts, because an event stream never ends.
   const waiting = new AbortController();
   const timer = setTimeout(() => waiting.abort(), TIMEOUT_MS);
   const answer = await fetch(path, {
     ...asking,
     signal: AbortSignal.any([waiting.signal, ...(asking.signal ? [asking.signal] : [])]),
-    // The browser asks whether what it has still holds.
+    // Make the browser revalidate any cached response.
     cache: 'no-cache',
     headers: {
       ...(namespace === undefined ? {} : { 'rollcall-namespace': namespace }),
@@ -53,14 +56,17 @@ export async function ask(path: string, asking: Asking = {}): Promise<Response> 
 async function refusalOf(answer: Response, isWrite: boolean): Promise<Refusal> {
   const said = await answer.json().catch(() => ({}));
   const { code = `HTTP ${answer.status}`, detail = answer.statusText, outcome } = said;
-  // Whatever stands between may have given up on a change that was made.
+  // A proxy may have returned a 5xx error for a write that was applied.
   const isUnknown = outcome === undefined ? isWrite && answer.status >= 500 : outcome === 'unknown';
   return new Refusal(String(code), String(detail), isUnknown);
 }
 
 const API = '../api/v1/';
 
-/** Names are encoded one by one: they may hold anything. */
+/**
+ * Builds a REST API path. Each segment is encoded separately, because names may contain any
+ * character.
+ */
 export function apiPath(parts: readonly string[], query: Query = {}): string {
   return withQuery(`${API}${parts.map(encodeURIComponent).join('/')}`, query);
 }

@@ -1,4 +1,7 @@
-/** What stands around every view: where one is, whether what is seen is true, and what stands in the way of acting. */
+/**
+ * The web UI's application shell. Around every view it shows the navigation, whether the data is
+ * current, and any errors that block actions.
+ */
 import { useLayoutEffect } from 'preact/hooks';
 import { Bar, Tabs } from './bar.js';
 import { ClusterPage } from './cluster.js';
@@ -29,17 +32,18 @@ export function App() {
   const where = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
   const problems = problemsSeen.value;
-  // The tab changes together with the page: `useEffect` would wait for a frame, which comes late on a busy machine.
+  // Update the tab title together with the page. `useEffect` would wait for an animation frame,
+  // which is late on a busy machine.
   useLayoutEffect(() => {
     const what = names.at(-1) ?? NAMES[page];
     const count = problems > 0 ? `(${problems}) ` : '';
     document.title = count + [what, cluster, 'Rollcall'].filter(Boolean).join(' · ');
     showIcon(problems > 0);
   }, [where, cluster, problems]);
-  // A new place begins at its top; what changes within one moves nothing.
+  // Scroll to the top when the route changes, but not when the current view updates.
   useLayoutEffect(() => scrollTo(0, 0), [where]);
   const mustSignIn = refusal.value?.code === 'UNAUTHENTICATED';
-  // Without a leader a member tells what it knew last.
+  // Without a leader, the member serves its last known state, which may be stale.
   const isOld = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);
   const age = isOld ? (isLive.value ? 'old heard' : 'old') : '';
   return (
@@ -62,7 +66,7 @@ export function App() {
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!;
 const calm = icon.getAttribute('href')!;
 
-/** Among twenty tabs the one with a problem is seen. */
+/** Switches the favicon, so that a tab with a problem stands out among many. */
 function showIcon(isAlarm: boolean): void {
   const wanted = isAlarm ? icon.dataset.alarm! : calm;
   if (icon.getAttribute('href') !== wanted) icon.href = wanted;

@@ -1,4 +1,6 @@
-/** The top bar: which cluster this is, the ways to the pages, the search, and how true all of it is. */
+/**
+ * The top bar: the cluster name, navigation tabs, search box, connection status and settings menu.
+ */
 
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { ask } from './api-client.js';
@@ -136,7 +138,8 @@ function Menu() {
   }, []);
   const { who = '', may } = frame.value ?? {};
   const signOut = async () => {
-    // Without its key the session is unusable, even if the member cannot be reached.
+    // Clear the session key even if the member is unreachable, since the session is unusable
+    // without it.
     await ask('session', { method: 'DELETE' }).finally(() => storeSessionKey(''));
     tryNow();
   };

@@ -1,4 +1,7 @@
-/** Times as people read them: in one zone everywhere on the page, by the clock of the member, never by that of the browser. */
+/**
+ * Formats times for the web UI. One time zone is used throughout, and times follow the member's
+ * clock rather than the browser's.
+ */
 import { computed, signal } from '@preact/signals';
 import { recall, remember } from './local-storage.js';
 
@@ -9,7 +12,7 @@ const DAY = 24 * HOUR;
 
 export const now = (): number => Date.now();
 
-/** Changes each second. */
+/** A signal with the browser's current time, updated every second. */
 export const clock = signal(now());
 setInterval(() => {
   clock.value = now();
@@ -34,7 +37,10 @@ export function setZone(chosen: Zone): void {
 
 export const localZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
-/** Making one takes longer than all that it then writes on a page. */
+/**
+ * The formatters are cached, because creating one takes longer than formatting every time on a
+ * page.
+ */
 const formats = { local: formatIn(), utc: formatIn('UTC') };
 
 function formatIn(timeZone?: string): Intl.DateTimeFormat {
@@ -55,13 +61,13 @@ function partsOf(time: number): Record<string, string> {
   return Object.fromEntries(parts.map(({ type, value }) => [type, value]));
 }
 
-/** "12:04:31" */
+/** Formats a time of day, such as "12:04:31". */
 export function timeOfDay(time: number): string {
   const { hour, minute, second } = partsOf(time);
   return `${hour}:${minute}:${second}`;
 }
 
-/** "today", "yesterday", "12 Dec", "12 Dec 2025" */
+/** Formats a day relative to now: "today", "yesterday", "12 Dec" or "12 Dec 2025". */
 export function dayOf(time: number, present: number): string {
   const [then, today, yesterday] = [time, present, present - DAY].map(partsOf);
   const isSame = (a = then, b = today) =>
@@ -72,19 +78,22 @@ export function dayOf(time: number, present: number): string {
   return then!.year === today!.year ? date : `${date} ${then!.year}`;
 }
 
-/** "12:04:31", "yesterday 16:02", "12 Dec 09:11" */
+/**
+ * Formats a time, adding the day unless it is today: "12:04:31", "yesterday 16:02" or "12 Dec
+ * 09:11".
+ */
 export function moment(time: number, present: number): string {
   return dayOf(time, present) === 'today' ? timeOfDay(time) : momentToMinute(time, present);
 }
 
-/** "12:04", "yesterday 16:02", "12 Dec 09:11" */
+/** Formats a time without seconds: "12:04", "yesterday 16:02" or "12 Dec 09:11". */
 export function momentToMinute(time: number, present: number): string {
   const day = dayOf(time, present);
   const minute = timeOfDay(time).slice(0, 5);
   return day === 'today' ? minute : `${day} ${minute}`;
 }
 
-/** "21 s", "7 min", "3 h", "12 days" */
+/** Formats a duration in its largest unit: "21 s", "7 min", "3 h" or "12 days". */
 export function span(ms: number): string {
   if (ms < MINUTE) return `${Math.max(0, Math.floor(ms / SECOND))} s`;
   if (ms < HOUR) return `${Math.floor(ms / MINUTE)} min`;

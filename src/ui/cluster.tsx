@@ -1,4 +1,4 @@
-/** The members that keep the roll: how they are, what one more loss would do, and who is connected. */
+/** The Cluster page: member health, failure tolerance and client sessions. */
 import type { ClusterView, MemberRow } from '../model/ui-views.js';
 import { askEndSession } from './actions.js';
 import { Command, command } from './commands.js';
@@ -46,7 +46,10 @@ export function ClusterPage() {
   );
 }
 
-/** Without a leader no member can be removed: then only its process, or its disk, brings the others back. */
+/**
+ * Suggests next steps for unhealthy members. Without a leader no member can be removed, so only
+ * restarting a member or recovering from the disks restores the cluster.
+ */
 function WhatToDo({ view }: { readonly view: ClusterView }) {
   const absent = view.members.filter(({ isAbsent }) => isAbsent).map(({ name }) => name);
   const hasLeader = view.frame.leaderlessSince === 0;

@@ -1,9 +1,12 @@
-/** The same act as a command: learnt by day, pasted at night. */
+/**
+ * Shows the CLI command equivalent to a UI action, so that operators can learn it and paste it
+ * during an incident.
+ */
 import { quoted } from '../lib/shell-quote.js';
 import { CopyButton } from './copy.js';
 import { place } from './router.js';
 
-/** Options without a value are left out. */
+/** Builds a `rollcall` command line. Options with an empty value are omitted. */
 export function command(
   words: readonly string[],
   options: Readonly<Record<string, string>> = {},

@@ -1,6 +1,7 @@
 /**
- * The question before something happens: what it does, to what, in which cluster; a reason; and the same act as a command. It stays open
- * until the member has answered: what is shown afterwards has happened.
+ * The confirmation dialog for an action. It shows the effect, the target and the cluster, asks for
+ * a reason, and gives the equivalent CLI command. It stays open until the member responds, so that
+ * the UI only ever shows changes that took effect.
  */
 
 import { type Signal, signal, useSignal } from '@preact/signals';
@@ -19,7 +20,7 @@ interface Acting {
   readonly children: ComponentChildren;
 }
 
-/** Leads to a change: for as long as one can be made. */
+/** A button that starts a write. It is disabled while writes are unavailable. */
 export function Act({ kind, go, children }: Acting) {
   return (
     <button type="button" class={kind} disabled={!canAct.value} onClick={go}>
@@ -30,7 +31,7 @@ export function Act({ kind, go, children }: Acting) {
 
 export interface Answers {
   readonly reason: string;
-  /** What was chosen. */
+  /** The value of the selected option. */
   readonly choice: string;
 }
 
@@ -38,16 +39,16 @@ export interface Question {
   readonly title: string;
   readonly body: ComponentChildren;
   readonly choice?: Choices;
-  /** Left out: it can do without. */
+  /** Returns whether a reason is required. If absent, the reason is optional. */
   readonly needsReason?: (answers: Answers) => boolean;
-  /** What must be typed first: for what cannot be meant lightly. */
+  /** Text that the user must type to confirm a high-risk action. */
   readonly typed?: string;
   readonly command: (answers: Answers) => string;
   readonly button: string | ((answers: Answers) => string);
   readonly isDangerous?: boolean;
-  /** It shows a difference, and needs the room. */
+  /** Whether the dialog needs extra width, for example to show a diff. */
   readonly isWide?: boolean;
-  /** Throws a Refusal when it did not happen. */
+  /** Performs the action. Throws an `ApiError` if it fails. */
   readonly act: (answers: Answers) => Promise<Note>;
 }
 
@@ -73,13 +74,15 @@ function QuestionBox({ question }: { readonly question: Question }) {
   const typed = useSignal('');
   const isWriting = useSignal(false);
   const refusal = useSignal<Refusal | undefined>(undefined);
-  // The box takes the focus before the next key comes: `useEffect` would wait for a frame, and lose what is typed meanwhile.
+  // Focus the dialog before the next key press. `useEffect` would wait for an animation frame and
+  // lose what is typed meanwhile.
   useLayoutEffect(() => {
     const before = document.activeElement;
     box.current!.showModal();
     box.current!.querySelector('input')!.focus();
     return () => {
-      // Nothing outside the box can take the focus until the box is gone.
+      // Restore the focus in a microtask, because nothing outside a modal dialog can be focused
+      // until it is gone.
       if (before instanceof HTMLElement) queueMicrotask(() => before.focus());
     };
   }, []);

@@ -1,4 +1,7 @@
-/** Copies text, also where the page came without TLS: browsers keep the clipboard's own interface for secure pages. */
+/**
+ * A button that copies text to the clipboard. It has a fallback for pages served without TLS, where
+ * browsers disable the Clipboard API.
+ */
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { Sign } from './status-icons.js';
@@ -7,7 +10,7 @@ const SAID_MS = 1_500;
 
 interface Copying {
   readonly text: string | (() => string);
-  /** For whoever hears the page: "the address of host1". */
+  /** Describes the copied text for screen readers, such as "the address of host1". */
   readonly what: string;
   readonly label?: string;
 }
@@ -39,7 +42,10 @@ async function copyText(text: string, beside: HTMLElement): Promise<void> {
   copyBySelection(text, beside);
 }
 
-/** Beside the button: while a question is open, nothing outside it can be selected. */
+/**
+ * Copies text by selecting it in a hidden textarea. It is inserted next to the button, because
+ * nothing outside an open modal dialog can be selected.
+ */
 function copyBySelection(text: string, beside: HTMLElement): void {
   const field = document.createElement('textarea');
   field.value = text;

@@ -1,4 +1,7 @@
-/** Two texts side by side: what stood there on the left, what is to stand there on the right. Signs tell them apart, not colour alone. */
+/**
+ * A side-by-side diff, with the old text on the left and the new on the right. Changes are marked
+ * with + and −, not by color alone.
+ */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 
@@ -7,14 +10,14 @@ interface Line {
   readonly text: string;
 }
 
-/** Both: the line is the same. */
+/** One row of the diff. An unchanged line appears on both sides. */
 interface Pair {
   readonly old?: Line;
   readonly new?: Line;
   readonly isSame: boolean;
 }
 
-/** Unchanged lines that are shown around a change. */
+/** Number of unchanged lines shown around each change. */
 const AROUND = 3;
 
 export function Difference({ before, after }: { readonly before: string; readonly after: string }) {
@@ -72,7 +75,9 @@ function Side({ line, kind }: Shown) {
   );
 }
 
-/** Only whoever compares needs the library. */
+/**
+ * Computes the rows of the diff. The diff library is loaded lazily, since only this view needs it.
+ */
 async function pairsOf(before: string, after: string): Promise<readonly Pair[]> {
   const { diffLines } = await import('diff');
   const pairs: Pair[] = [];
@@ -99,7 +104,7 @@ async function pairsOf(before: string, after: string): Promise<readonly Pair[]> 
   return pairs;
 }
 
-/** Long runs of unchanged lines as their number. */
+/** Replaces each long run of unchanged lines with its length. */
 function shortened(pairs: readonly Pair[]): readonly (Pair | number)[] {
   const isNear = (i: number) =>
     pairs.slice(Math.max(0, i - AROUND), i + AROUND + 1).some(({ isSame }) => !isSame);

@@ -1,6 +1,6 @@
 /**
- * Where a value is written. What somebody has typed is his: it stays when he looks elsewhere on the page, and whoever was faster is
- * shown beside it, never overwritten.
+ * The editor for a node's value. Drafts survive navigation within the UI. If another client writes
+ * the node first, its change is shown as a conflict and is never overwritten.
  */
 import { signal } from '@preact/signals';
 import type { ValuesView } from '../model/ui-views.js';
@@ -19,10 +19,10 @@ import {
 } from './value-text.js';
 
 interface Draft {
-  /** As the field holds it. */
+  /** The draft text, as the textarea holds it. */
   readonly text: string;
   readonly ends: LineEnds;
-  /** What it began from; undefined: there was nothing. */
+  /** The version that the draft is based on, or undefined if the node did not exist. */
   readonly over:
     | { readonly text: string; readonly revision: number; readonly version: number }
     | undefined;

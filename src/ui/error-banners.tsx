@@ -1,4 +1,7 @@
-/** What stands in the way of all pages: said once, above them, with what to do. What was seen stays below, marked as old. */
+/**
+ * Banners for errors that affect every page, each shown once at the top with what to do. The last
+ * data stays visible below, marked as stale.
+ */
 
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
@@ -35,10 +38,13 @@ function Banner({ kind, children }: Saying) {
   );
 }
 
-/** The same place at the other members: it stands after "#", so a link is all it takes. */
+/**
+ * Links to the same page on the other members. The route is in the URL fragment, so a plain link
+ * preserves it.
+ */
 function Elsewhere() {
   const others = frame.value?.others ?? [];
-  // Read, so that the links follow.
+  // Read the signal, so that the links update when the route changes.
   place.value;
   if (others.length === 0) return null;
   return (
@@ -114,7 +120,10 @@ const REFUSALS: Readonly<Record<string, string>> = {
   NO_NODE: 'There is nothing here.',
 };
 
-/** Who is to sign in is asked to below. */
+/**
+ * Shows a failed request. Authentication errors are skipped, because the sign-in form appears
+ * instead.
+ */
 function Refused({ refusal }: { readonly refusal: Refusal }) {
   const { code, message } = refusal;
   if (code === 'UNAUTHENTICATED') return null;
@@ -127,7 +136,7 @@ function Refused({ refusal }: { readonly refusal: Refusal }) {
   );
 }
 
-/** Members write commands between backticks. */
+/** Renders the parts of a member's message that are between backticks as code. */
 function withCode(text: string): ComponentChildren {
   return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
 }

@@ -1,4 +1,4 @@
-/** What has happened: each with its time, a sign, who did it and why, and the way to more. */
+/** A list of events, each with its time, icon, actor, reason and a link to details. */
 import { useRef } from 'preact/hooks';
 import type { Happening } from '../model/ui-views.js';
 import { dayOf, memberClock, timeOfDay, zone } from './clock.js';
@@ -30,7 +30,7 @@ export const signOf = (kind: string): SignName => SIGNS[kind] ?? 'note';
 
 interface Listed {
   readonly list: readonly Happening[];
-  /** What the list is about. */
+  /** Identifies what is being listed, such as the current filter. */
   readonly subject: string;
 }
 
@@ -38,7 +38,7 @@ export function Happenings({ list, subject }: Listed) {
   const box = useRef<HTMLDivElement>(null);
   const { rows, news } = useSteady(box, list, ({ id }) => id, subject);
   const present = memberClock.peek();
-  // Read, so that a change of zone shows.
+  // Read the signal, so that the list re-renders when the time zone changes.
   zone.value;
   let day = 'today';
   return (

@@ -1,4 +1,7 @@
-/** Reads server-sent events from pieces of text: the browser's own reader hides signs of life, and why it was refused. */
+/**
+ * Parses server-sent events from text chunks. The browser's EventSource is not used because it
+ * hides heartbeats and error responses.
+ */
 
 export interface StreamEvent {
   readonly name: string;
@@ -8,7 +11,7 @@ export interface StreamEvent {
 export class EventReader {
   #rest = '';
 
-  /** The events that end in this piece. */
+  /** Adds a chunk and returns the events that it completes. */
   take(piece: string): StreamEvent[] {
     const blocks = (this.#rest + piece).split('\n\n');
     this.#rest = blocks.pop()!;

@@ -1,4 +1,7 @@
-/** What has happened: to instances, members and values, and what people did, with who and why. */
+/**
+ * The Events page: instance, member and node events, and operator actions with their actor and
+ * reason.
+ */
 
 import { Happenings } from './event-list.js';
 import { see } from './feed.js';

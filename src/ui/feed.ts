@@ -1,6 +1,7 @@
 /**
- * What the member tells: the view of the present place, again whenever it has changed. Owns the truth about itself too: a stream without a
- * byte for six seconds is not live, whatever the socket says, and after a sleep a page is old until its first byte.
+ * The web UI's data feed. It receives the current route's view from the member whenever it changes,
+ * and tracks its own liveness: a stream without data for six seconds is not live, whatever the
+ * socket reports, and a resumed tab is stale until it receives data.
  */
 import { computed, effect, signal } from '@preact/signals';
 import type { Frame, Views } from '../model/ui-views.js';
@@ -16,9 +17,12 @@ export type AnyView = Views[ViewName];
 const SILENCE_MS = 6_000;
 const HIDDEN_MS = 30_000;
 const RETRY_MS = [100, 1_000, 2_000, 4_000, 5_000];
-/** What lasted so long was no failed attempt. */
+/** A connection that lasted this long counts as successful and resets the retry backoff. */
 const STEADY_MS = 3_000;
-/** Pages that nobody is in ask now and then: browsers open only six connections to a host, and a stream keeps one. */
+/**
+ * The polling interval of tabs without focus. They poll because browsers allow only six connections
+ * per host, and each stream occupies one.
+ */
 const ASK_MS = 2_000;
 const KEPT_VIEWS = 30;
 
@@ -27,10 +31,10 @@ export interface Wanted {
   readonly query: Query;
 }
 
-/** Why there is nothing to see, though the member answers. */
+/** The error that the member returned instead of the current view, if any. */
 export const refusal = signal<Refusal | undefined>(undefined);
 export const frame = signal<Frame | undefined>(undefined);
-/** When something was last heard; 0 until then. */
+/** When data was last received, or 0 if none has been. */
 const heardAt = signal(0);
 const isConnected = signal(false);
 export const retryAt = signal(0);
@@ -38,11 +42,11 @@ export const retryAt = signal(0);
 export const isLive = computed(
   () => isConnected.value && heardAt.value > 0 && clock.value - heardAt.value < SILENCE_MS,
 );
-/** By the clock of the member; 0 while nothing was ever heard. */
+/** When data was last received, by the member's clock, or 0 if none has been. */
 export const heardLast = computed(() =>
   heardAt.value === 0 ? 0 : heardAt.value + memberClock.value - clock.value,
 );
-/** Whether a change could be made now. */
+/** Whether writes are currently possible: the feed is live and the member has a leader. */
 export const canAct = computed(() => isLive.value && frame.value?.leaderlessSince === 0);
 
 const views = signal<ReadonlyMap<string, AnyView>>(new Map());
@@ -51,22 +55,27 @@ const wanted = signal<Wanted | undefined>(undefined);
 const keyOf = ({ name, query }: Wanted): string => withQuery(name, query);
 
 const key = computed(() => (wanted.value === undefined ? '' : keyOf(wanted.value)));
-/** By what each is about: what stood there last is shown until the new comes. */
+/** The last view for each view name and subject, which is displayed until a newer one arrives. */
 const shown = new Map<string, AnyView>();
 
 export interface Seen<N extends ViewName> {
   readonly view: Views[N] | undefined;
-  /** It answers an earlier question: shown until the new answer comes. */
+  /**
+   * Whether the view is from a previous query, displayed until the response to the new one arrives.
+   */
   readonly isEarlier: boolean;
 }
 
-/** A list that is shown, as `see` gives it. */
+/** The props of a list component: a loaded result of `useView`. */
 export interface Listing<View> {
   readonly view: View;
   readonly isEarlier: boolean;
 }
 
-/** `subject`: what must be the same for an earlier view to stand in for the new one. */
+/**
+ * Subscribes to a view and returns its latest data. A previous view is returned in the meantime
+ * only if it has the same `subject`.
+ */
 export function see<N extends ViewName>(name: N, query: Wanted['query'], subject = ''): Seen<N> {
   const want = { name, query: { ...query, namespace: place.value.query.namespace } };
   const found = views.value.get(keyOf(want)) as Views[N] | undefined;
@@ -96,7 +105,10 @@ function take(at: string, text: string): void {
   heard();
 }
 
-/** Ends when the member ends it, or `signal` does. Throws what went wrong. */
+/**
+ * Streams a view until the member closes the stream or `signal` aborts. Throws if the request
+ * fails.
+ */
 async function follow(at: string, signal: AbortSignal): Promise<void> {
   const headers = { accept: 'text/event-stream' };
   const answer = await ask(`views/${at}`, { headers, signal });
@@ -136,7 +148,10 @@ function pause(ms: number, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** Whether this page is the one that somebody is in: of all that are open in a browser, only that one keeps a stream. */
+/**
+ * Whether this tab was focused last. Of all the tabs open in a browser, only that one keeps a
+ * stream.
+ */
 const hasTurn = signal(true);
 const isAsleep = signal(document.hidden);
 const attempt = signal(0);
@@ -152,7 +167,11 @@ function takeTurn(): void {
   others.postMessage('mine');
 }
 
-/** A stream that ends is begun anew at once, as behind proxies that cut each after a while: only if that fails is the page not live. */
+/**
+ * Runs one stream or polling loop, then schedules a retry. A closed stream is reopened almost
+ * immediately, since some proxies cut long connections; the page stops being live only if that
+ * fails.
+ */
 async function run(at: string, isStream: boolean, signal: AbortSignal): Promise<void> {
   const begun = now();
   try {
@@ -194,7 +213,7 @@ function watchVisibility(): void {
     isAsleep.value = false;
     takeTurn();
   });
-  // What is frozen cannot tell that it is old: it is said before.
+  // A frozen tab cannot notice that it has gone stale, so mark it before it freezes.
   document.addEventListener('freeze', sleep);
   document.addEventListener('resume', () => {
     isAsleep.value = document.hidden;
@@ -202,7 +221,10 @@ function watchVisibility(): void {
   addEventListener('focus', takeTurn);
 }
 
-/** A stream that has gone silent is given up: behind a proxy nothing else shows that the member is gone. */
+/**
+ * Reconnects when a stream has received no data for too long. Behind a proxy, nothing else reveals
+ * that the member is gone.
+ */
 function watchSilence(): void {
   effect(() => {
     if (isConnected.value && clock.value - heardAt.peek() >= SILENCE_MS) {

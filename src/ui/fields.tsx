@@ -1,4 +1,4 @@
-/** What somebody fills in: a line of text, one of several choices, a file. */
+/** Form controls: a text field, a select box and a file picker. */
 import type { Signal } from '@preact/signals';
 import { canAct } from './feed.js';
 
@@ -51,7 +51,7 @@ export function Select({ label, options, value, choose }: Choosing) {
 
 interface Taking {
   readonly text: string;
-  /** For whoever hears the page, where the text says too little. */
+  /** The label for screen readers, if the visible text is not descriptive enough. */
   readonly name?: string;
   readonly take: (file: File) => void;
 }

@@ -1,9 +1,9 @@
-/** What narrows a list, and orders it: each a part of the address. */
+/** Controls that filter and sort a list. Their state is stored in the URL's query parameters. */
 import { type Choices, Select } from './fields.js';
 import { place, refine } from './router.js';
 import { Sign } from './status-icons.js';
 
-/** The list begins anew. */
+/** Sets a query parameter and resets the list to its first page. */
 const choose = (name: string, value: string) =>
   refine({ [name]: value, before: '', from: '', after: '' });
 

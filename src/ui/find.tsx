@@ -1,4 +1,7 @@
-/** One search over everything, so that whoever misses his server finds it here, with when it left and why. */
+/**
+ * The search page. It also finds departed instances, so that a user looking for a missing server
+ * sees when it left and why.
+ */
 import type { FindView } from '../model/ui-views.js';
 import { Command, command } from './commands.js';
 import { Happenings } from './event-list.js';

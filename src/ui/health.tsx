@@ -1,4 +1,7 @@
-/** How well something is, in one sign and a few words. A sum is never better than its parts. */
+/**
+ * Displays health as an icon and a short text. An aggregate is never shown as healthier than its
+ * parts.
+ */
 
 import { describeStates } from '../format/expected-instances.js';
 import { describeLatency } from '../format/units.js';
@@ -9,7 +12,9 @@ import { Sign, type SignName } from './status-icons.js';
 
 const LEVELS = { healthy: 'well', degraded: 'risk', down: 'broken' } as const;
 
-/** The sign and the CSS class for the health that the member evaluated. An idle service gets no tick. */
+/**
+ * Returns the icon name and CSS class for a service's health. An idle service gets no check mark.
+ */
 export function levelOf({ health, reason }: ServiceRow): SignName {
   return reason === 'idle' ? 'note' : LEVELS[health];
 }
@@ -18,12 +23,12 @@ export function isHealthyRow({ state, isSuspect }: InstanceRow): boolean {
   return isHealthy(isSuspect ? { state, suspect: true } : { state });
 }
 
-/** "9 of 12 UP: fewer instances are UP than expected" */
+/** Formats a service's health, such as "9 of 12 UP: fewer instances are UP than expected". */
 export function healthText(row: ServiceRow): string {
   return row.reasonText === '' ? describeStates(row) : `${describeStates(row)}: ${row.reasonText}`;
 }
 
-/** Of all requests: less than this is no colour's business. */
+/** The share of failed requests from which the error rate is highlighted. */
 export const NOTABLE_SHARE = 0.01;
 
 const STATES: readonly (readonly [keyof Counts, string, SignName])[] = [
@@ -35,7 +40,7 @@ const STATES: readonly (readonly [keyof Counts, string, SignName])[] = [
   ['missing', 'missing', 'gone'],
 ];
 
-/** Those that count now: a row of zeros hides the one that is none. */
+/** Returns the UP count and all non-zero counts. A row of zeros would hide the one that matters. */
 export function countsOf(
   counts: Counts,
 ): readonly (readonly [keyof Counts, number, string, SignName])[] {
@@ -46,7 +51,7 @@ export function countsOf(
 
 interface Telling {
   readonly calls: Calls | undefined;
-  /** Members that did not say what callers told them. */
+  /** The members that did not return their call statistics. */
   readonly silent: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** The instances of a service as rows that open, with what can be done to each. */
+/** The table of a service's instances, with expandable rows and per-instance actions. */
 
 import { signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
@@ -17,7 +17,7 @@ import { type SteadyRow, useSteady } from './stable-list.js';
 import { Sign, type SignName } from './status-icons.js';
 import { Age, Moment } from './times.js';
 
-/** What is marked, to be drained together. */
+/** The IDs of the instances selected to be drained together. */
 export const marked = signal<ReadonlySet<string>>(new Set());
 
 const SIGNS: Readonly<Record<InstanceRow['state'], SignName>> = {
@@ -118,7 +118,10 @@ function groupText(rows: Rows): string {
   return `${up} of ${rows.length} UP`;
 }
 
-/** All of a host, or of a zone: what is taken out together for an hour's work. */
+/**
+ * A button that drains all instances of a group, such as a host or zone that is due for
+ * maintenance.
+ */
 function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows: Rows }) {
   const able = rows.filter(({ row, isGone }) => !isGone && row.override === undefined);
   if (able.length < 2) return null;
@@ -126,7 +129,7 @@ function DrainGroup({ view, rows }: { readonly view: ServiceView; readonly rows:
   return <Act go={() => askDrain(view.service, instances)}>Drain these {able.length}</Act>;
 }
 
-/** What all rows of the table go by. */
+/** The props shared by all rows of the table. */
 interface InTable {
   readonly view: ServiceView;
   readonly hasCalls: boolean;
@@ -200,7 +203,7 @@ function Row({ row, isGone, view, hasCalls }: InTable & SteadyRow<InstanceRow>) 
   );
 }
 
-/** By whom it is drained, why, and for how long: nobody should have to ask. */
+/** Shows who set an instance's override, why, and until when. */
 function Word({ override }: { readonly override: NonNullable<InstanceRow['override']> }) {
   const { action, who, why, until } = override;
   return (

@@ -1,4 +1,7 @@
-/** What a person has chosen, kept by the browser where it keeps anything: a private window may refuse. */
+/**
+ * Stores user preferences in the browser's local storage, which may be unavailable in a private
+ * window.
+ */
 
 export function recall(name: string): string | undefined {
   try {
@@ -12,6 +15,6 @@ export function remember(name: string, value: string): void {
   try {
     localStorage.setItem(`rollcall.${name}`, value);
   } catch {
-    // The choice lasts as long as the page.
+    // Without storage, the preference lasts only until the page is closed.
   }
 }

@@ -1,4 +1,4 @@
-/** Starts the page. */
+/** The entry point of the web UI. */
 import { render } from 'preact';
 import { App } from './app.js';
 import { startFeed } from './feed.js';

@@ -1,4 +1,4 @@
-/** The first page: what is wrong and since when, how calls go, and what has changed just before. */
+/** The Overview page: current problems and when they began, call statistics, and recent changes. */
 import { signal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
 import type { Counts, Happening, NowView, Problem } from '../model/ui-views.js';
@@ -14,7 +14,7 @@ import { Since } from './times.js';
 
 const SPAN_MS = 15 * 60_000;
 
-/** How many problems there are, while this page shows them. */
+/** The number of problems while the Overview page is shown, for the tab title and favicon. */
 export const problemsSeen = signal(0);
 
 export function NowPage() {
@@ -62,10 +62,13 @@ export function NowPage() {
   );
 }
 
-/** Room is kept, so that what comes moves nothing. */
+/**
+ * The loading placeholder. It reserves space, so that the layout does not shift when the content
+ * arrives.
+ */
 export function Loading() {
   const { page, names } = place.value;
-  // Why there is nothing to see stands above.
+  // The error itself is shown in a banner above.
   if (refusal.value !== undefined) return <h1 class="refused-place">{names.at(-1) ?? page}</h1>;
   return <div class="loading" role="status" aria-label="Loading" />;
 }
@@ -158,7 +161,10 @@ function Proportions({ counts }: { readonly counts: Counts }) {
   );
 }
 
-/** A mark and its number need so much of the line; on a phone more. */
+/**
+ * The time span of one timeline bucket, wide enough for a marker and its count. Narrow screens need
+ * a longer one.
+ */
 const PIECE_MS = 45_000;
 const PIECE_MS_NARROW = 150_000;
 const isNarrow = matchMedia('(max-width: 640px)');
@@ -172,7 +178,10 @@ const GRAVEST: readonly SignName[] = [
   'act',
 ];
 
-/** What is close together shares one mark, that of the gravest: signs on top of each other say nothing. */
+/**
+ * Groups nearby events into one marker with the icon of the most severe, because overlapping icons
+ * are unreadable.
+ */
 function marksOf(happenings: readonly Happening[], start: number) {
   const pieceMs = isNarrow.matches ? PIECE_MS_NARROW : PIECE_MS;
   const pieces = new Map<number, SignName[]>();
@@ -187,7 +196,10 @@ function marksOf(happenings: readonly Happening[], start: number) {
   });
 }
 
-/** The same as the list below it, so it is for eyes only. */
+/**
+ * A timeline of recent events. It is hidden from screen readers, because the list below has the
+ * same content.
+ */
 function Timeline({ view }: { readonly view: NowView }) {
   const end = memberClock.value;
   const start = end - SPAN_MS;

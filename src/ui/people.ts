@@ -1,6 +1,11 @@
-/** How somebody is called who did something: members know him by what he showed, and by what his client said. */
+/**
+ * Formats the actor of an audit entry, which combines the name that the client gave with its
+ * authenticated identity.
+ */
 
-/** "ann" of "token:ann", "root@vm" of "root@vm as ip:10.0.0.1" */
+/**
+ * Returns a short actor name: "ann" for "token:ann", and "root@vm" for "root@vm as ip:10.0.0.1".
+ */
 export function personOf(who: string): string {
   return who.replace(/ as ip:\S+$/, '').replace(/^(token|ip):/, '');
 }

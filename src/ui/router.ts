@@ -1,6 +1,7 @@
 /**
- * Where somebody is: the part of the address after "#", as in `#services/web?tab=left`. It holds all that makes up the picture, so that a
- * link, a new tab and the other members show the same. Names are strangers' text: each part is encoded alone.
+ * The web UI's hash router. The route is the URL fragment, as in `#services/web?tab=left`. It holds
+ * all view state, so that a link, a new tab or another member shows the same view. Names are
+ * untrusted, so each segment is encoded separately.
  */
 import { computed, signal } from '@preact/signals';
 
@@ -9,7 +10,7 @@ export type Page = (typeof PAGES)[number];
 
 export interface Place {
   readonly page: Page;
-  /** What follows the page: the service, or the names that lead to a value. */
+  /** The path segments after the page: a service name, or the segments of a node's path. */
   readonly names: readonly string[];
   readonly query: Readonly<Record<string, string>>;
 }
@@ -28,7 +29,10 @@ export function placeFrom(text: string): Place {
   };
 }
 
-/** A link that somebody has cut short must not end the page. */
+/**
+ * Decodes a path segment, tolerating invalid encoding so that a truncated link does not crash the
+ * page.
+ */
 function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
@@ -39,7 +43,10 @@ function decoded(part: string): string {
 
 export type Query = Readonly<Record<string, string | undefined>>;
 
-/** What is empty is left out, so that the same place has one address. */
+/**
+ * Appends a query string to a path. Empty values are omitted, so that each route has exactly one
+ * URL.
+ */
 export function withQuery(path: string, query: Query): string {
   const filled = Object.entries(query).filter(([, value]) => value !== undefined && value !== '');
   const text = new URLSearchParams(filled as [string, string][]).toString();
@@ -58,13 +65,16 @@ addEventListener('hashchange', () => {
 
 export const place = computed(() => placeFrom(hash.value.slice(1)));
 
-/** A place that a member names, as in "services/web?tab=left". */
+/** Converts a route sent by the member, such as "services/web?tab=left", to a link. */
 export function hrefTo(text: string): string {
   const { page, names, query } = placeFrom(text);
   return hrefOf(page, names, query);
 }
 
-/** Changes what the present page shows. Going back does not go through each letter of a filter. */
+/**
+ * Updates the current page's query parameters. It replaces the history entry, so that Back does not
+ * step through each character typed in a filter.
+ */
 export function refine(query: Query): void {
   const { page, names, query: before } = place.value;
   go(hrefOf(page, names, { ...before, ...query }), { replaces: true });

@@ -1,4 +1,4 @@
-/** One service: who serves it, who left lately and why, who calls it, and how it is set. */
+/** The page of one service: its instances, recent departures, callers and settings. */
 import type { GoneRow, InstanceRow, ServiceView } from '../model/ui-views.js';
 import { askDrain } from './actions.js';
 import { Command, command } from './commands.js';
@@ -180,7 +180,10 @@ function Left({ view }: { readonly view: ServiceView }) {
   );
 }
 
-/** What left at once, for the same reason, is one thing that happened. */
+/**
+ * Groups the instances that left at the same time for the same reason, so that they are shown as
+ * one event.
+ */
 function together(gone: readonly GoneRow[]): readonly (readonly GoneRow[])[] {
   const groups = Map.groupBy(gone, ({ time, reason, who, isBack }) =>
     [time, reason, who, isBack].join(' '),

@@ -1,4 +1,7 @@
-/** All services, those with a problem first. The member filters, orders and counts: the page never asks for everything. */
+/**
+ * The Services page, which lists unhealthy services first. The member filters, sorts and counts, so
+ * the page never fetches the full list.
+ */
 
 import { useRef } from 'preact/hooks';
 import { describeLatency } from '../format/units.js';

@@ -1,13 +1,22 @@
-/** The keys without which the cookies of the UI do not count (`model/ui-headers.ts`). */
+/**
+ * Stores the keys that must accompany the web UI's cookies for a request to be authenticated (see
+ * `model/ui-headers.ts`).
+ */
 import { UI_RELAY_ENTRY, UI_RELAY_HEADER, UI_SESSION_HEADER } from '../model/ui-headers.js';
 
-/** A proxy can serve several members at one origin, each under its own path. */
+/**
+ * The storage key includes the path, because a proxy can serve several members on one origin under
+ * different paths.
+ */
 const SESSION_ENTRY = `rollcall.session-key:${location.pathname}`;
 
-/** The session key of this tab, if the browser refuses to store it. */
+/** This tab's session key, kept in memory if the browser does not allow storing it. */
 let unstoredKey = '';
 
-/** Storage is read for each request, because another tab may have signed in or out. */
+/**
+ * Returns the headers that carry the keys. Storage is read for each request, because another tab
+ * may have signed in or out.
+ */
 export function keyHeaders(): Record<string, string> {
   const sessionKey = unstoredKey || readEntry(SESSION_ENTRY);
   const relayKey = readEntry(UI_RELAY_ENTRY);
@@ -17,7 +26,7 @@ export function keyHeaders(): Record<string, string> {
   };
 }
 
-/** An empty key removes the stored one. */
+/** Stores the session key. An empty key removes the stored one. */
 export function storeSessionKey(key: string): void {
   unstoredKey = '';
   try {

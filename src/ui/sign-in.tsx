@@ -1,4 +1,4 @@
-/** Where somebody shows who he is. What he wanted to see opens afterwards: the address has not changed. */
+/** The sign-in form. The URL does not change, so the requested page opens after sign-in. */
 import { useSignal } from '@preact/signals';
 import { ask } from './api-client.js';
 import { Command } from './commands.js';

@@ -1,6 +1,7 @@
 /**
- * Lists that move nothing under the hand: while somebody points into one, types, or has marked text there, its rows keep their places. What
- * is new waits behind a button, and what has gone stays, marked.
+ * Keeps a list stable while the user points at it, types in it or has text selected in it. Rows
+ * keep their positions: new rows wait behind a button, and removed rows stay visible, marked as
+ * gone.
  */
 import type { JSX, RefObject } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
@@ -28,11 +29,14 @@ export interface SteadyRow<T> {
 
 export interface Steady<T> {
   readonly rows: readonly SteadyRow<T>[];
-  /** A button for those that are not shown yet, where there are any. */
+  /** A button that reveals the new rows being held back, or false if there are none. */
   readonly news: JSX.Element | false;
 }
 
-/** `subject`: what the list is about; for another one all rows are new. */
+/**
+ * Returns the rows to render. `subject` identifies the list; when it changes, all rows are replaced
+ * immediately.
+ */
 export function useSteady<T>(
   box: RefObject<HTMLElement | null>,
   list: readonly T[],
@@ -55,7 +59,7 @@ export function useSteady<T>(
   useEffect(() => {
     before.current = { subject, rows };
   });
-  // Looked at again each second, until the hand is gone.
+  // Subscribe to the clock, to check again every second until the user stops interacting.
   if (isHeld) clock.value;
   const known = new Set(rows.map(({ row }) => keyOf(row)));
   const waiting = isHeld ? list.filter((row) => !known.has(keyOf(row))).length : 0;

@@ -1,4 +1,7 @@
-/** Signs that carry a state by their shape: colour only repeats it. The word stands beside each, so readers aloud are spared them. */
+/**
+ * Status icons. The shape conveys the state, and color only reinforces it. Each icon has a text
+ * label next to it, so it is hidden from screen readers.
+ */
 
 const SHAPES = {
   well: 'M3.5 8.5l3 3 6-7',

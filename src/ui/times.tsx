@@ -1,22 +1,22 @@
-/** Times within text, each redrawn alone when its words change. */
+/** Inline time components. Each re-renders on its own when its text changes. */
 import { useComputed } from '@preact/signals';
 import { memberClock, moment, span, zone } from './clock.js';
 
 const exact = (time: number) => new Date(time).toISOString();
 
-/** "12:04:31" */
+/** Displays a point in time, such as "12:04:31". */
 export function Moment({ at }: { readonly at: number }) {
   const text = useComputed(() => moment(at, memberClock.value));
   return <time dateTime={exact(at)}>{text}</time>;
 }
 
-/** "7 min": how long ago, or until then. */
+/** Displays the time elapsed since, or remaining until, a timestamp, such as "7 min". */
 export function Age({ of }: { readonly of: number }) {
   const text = useComputed(() => span(Math.abs(memberClock.value - of)));
   return <time dateTime={exact(of)}>{text}</time>;
 }
 
-/** "since 11:57:41 (7 min)" */
+/** Displays a start time and the time elapsed, such as "since 11:57:41 (7 min)". */
 export function Since({ at }: { readonly at: number }) {
   return (
     <span class="since">

@@ -1,16 +1,16 @@
-/** What has just been done, with the way back where there is one. */
+/** Toast notifications for completed actions, with an undo button where possible. */
 import { signal } from '@preact/signals';
 import { Sign } from './status-icons.js';
 
 export interface Note {
   readonly text: string;
   readonly isTrouble?: boolean;
-  /** What was said of the same before is over. */
+  /** A new toast replaces any earlier toast with the same key. */
   readonly about?: string;
   readonly way?: { readonly text: string; readonly go: () => void };
 }
 
-/** What can be taken back stays for long. */
+/** How long an error or an undoable toast stays visible. */
 const SHOWN_MS = 60_000;
 const SAID_MS = 8_000;
 const SHOWN_MAX = 3;

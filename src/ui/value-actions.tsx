@@ -1,4 +1,7 @@
-/** What can be done to a value: each time with the difference that it makes, and only over the version that was seen. */
+/**
+ * The web UI's actions on a node. Each previews its effect, and writes only if the node is still at
+ * the version that the user saw.
+ */
 import { describeSize } from '../format/units.js';
 import type { ValuesView, ValueVersion } from '../model/ui-views.js';
 import { apiPath, ask } from './api-client.js';
@@ -18,7 +21,7 @@ const where = () => frame.value?.cluster ?? '';
 export const valuePath = (path: string, query: Record<string, string> = {}) =>
   apiPath(['nodes', ...namesOf(path)], query);
 
-/** As it is, or as a revision wrote it. */
+/** Fetches a node's current value, or the value written at `revision`. */
 export async function bytesOf(path: string, revision?: number): Promise<ArrayBuffer> {
   const query = revision === undefined ? {} : { at: String(revision) };
   return (await ask(valuePath(path, query))).arrayBuffer();
@@ -37,7 +40,10 @@ export interface Written {
   readonly revision: number;
 }
 
-/** Over the version of that revision only; undefined: only where nothing is. */
+/**
+ * Writes a value only if the node is still at `revision`. If `revision` is undefined, the node must
+ * not exist.
+ */
 export async function write(
   path: string,
   body: BodyInit,
@@ -55,14 +61,14 @@ export async function write(
   return answer.json();
 }
 
-/** What is too long for a line stands in a file. */
+/** Returns the value as a CLI argument, or the placeholder @FILE if it does not fit on a line. */
 const inCommand = (text: string): string =>
   text.length > 120 || text.includes('\n') ? '@FILE' : text;
 
 export interface Saving {
   readonly path: string;
   readonly text: string;
-  /** What it is compared with, and written over. */
+  /** The version that the text is compared with and replaces, or undefined for a new node. */
   readonly over:
     | { readonly text: string; readonly revision: number; readonly version: number }
     | undefined;
@@ -94,7 +100,7 @@ export function askSave({ path, text, over, saved }: Saving): void {
   });
 }
 
-/** What is no text is told by its size. */
+/** Previews the replacement of a value: a diff for text, or only the sizes for binary data. */
 export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
   const [old, fresh] = [textOf(before), textOf(after)];
   if (old !== undefined && fresh !== undefined) return <Difference before={old} after={fresh} />;

@@ -1,10 +1,13 @@
-/** Values as a file, to copy them to another cluster: the same lines as those of `rollcall tree export` and `rollcall tree import`. */
+/**
+ * Buttons that export nodes to a file and import them, in the format of `rollcall tree export` and
+ * `rollcall tree import`.
+ */
 
 import { useSignal } from '@preact/signals';
 import { FileButton } from './fields.js';
 import { tell } from './toasts.js';
 
-/** Only who presses a button needs what is behind it. */
+/** Loads the import and export code lazily, when a button is pressed. */
 const load = () => import('./value-import-export.js');
 
 function told(error: unknown): void {

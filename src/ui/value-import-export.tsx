@@ -1,4 +1,7 @@
-/** Writes values into a file, and those of a file into the tree: each compared with what is there before anything is asked. */
+/**
+ * Exports nodes to a file and imports them from one. An import is compared with the current tree
+ * before the user is asked to confirm.
+ */
 import { describeSize } from '../format/units.js';
 import { PAGE_FILE_BYTES_MAX } from '../model/limits.js';
 import { isWithin, parentPath, ROOT } from '../model/path.js';
@@ -22,10 +25,16 @@ import {
 } from './value-lines.js';
 import { textOf } from './value-text.js';
 
-/** Servers register again by themselves, wherever they are to be. */
+/**
+ * The catalog is not exported, because instances register themselves with whichever cluster they
+ * use.
+ */
 const ROLL = '/services';
 
-/** `instead`: the command for what is too much here. */
+/**
+ * Lists a node's children or subtree. `fallbackCommand` is the CLI command to suggest if the data
+ * is too large for the web UI.
+ */
 async function list(
   path: string,
   isRecursive: boolean,
@@ -73,12 +82,18 @@ export async function exportValues(path: string): Promise<void> {
   });
 }
 
-/** One value of a file, and what stands at its place; undefined: nothing. */
+/**
+ * A node from the file, with the current value at its path, or undefined if the node does not
+ * exist.
+ */
 interface Coming extends Brought {
   readonly now: { readonly data: ArrayBuffer; readonly revision: number } | undefined;
 }
 
-/** Parents come first, also those that the file does not have. */
+/**
+ * Looks up the current value of each imported node. Parents come first, including missing ancestors
+ * that the file does not contain.
+ */
 async function compare(brought: readonly Brought[], asCommand: string): Promise<readonly Coming[]> {
   const now = new Map<string, NonNullable<Coming['now']>>();
   const above = new Set<string>();
@@ -96,7 +111,7 @@ function unlessMissing(error: unknown): undefined {
   if (!(error instanceof Refusal) || error.code !== 'NO_NODE') throw error;
 }
 
-/** From the top down. */
+/** Returns the path's missing ancestors, from the top down. */
 async function missingAbove(path: string): Promise<readonly string[]> {
   const missing: string[] = [];
   for (let above = parentPath(path)!; above !== ROOT; above = parentPath(above)!) {
@@ -113,7 +128,7 @@ export async function askImport(file: File): Promise<void> {
   if (text === undefined) throw new Error(`${file.name} is no text, so it is no export of values.`);
   const all = await compare(linesIn(text), asCommand);
   const special = all.filter(({ isSpecial, now }) => isSpecial && now === undefined);
-  // Below what is not written nothing can be.
+  // Skip the subtrees of nodes that cannot be imported.
   const coming = all.filter(({ path }) => !special.some((one) => isWithin(path, one.path)));
   const fresh = coming.filter(({ now }) => now === undefined);
   const differing = coming.filter(({ now, data }) => now !== undefined && !isSame(now.data, data));
@@ -187,14 +202,17 @@ function namesIn(coming: readonly Coming[]): string {
   return names.join(', ') + (more > 0 ? ` and ${whole(more)} more` : '');
 }
 
-/** A value that was written, as it is to be undone. */
+/** A write made by an import, with the information needed to undo it. */
 interface Change {
   readonly path: string;
   readonly revision: number;
   readonly before: ArrayBuffer | undefined;
 }
 
-/** What somebody else has written meanwhile stays, and ends it. */
+/**
+ * Writes the entries one by one. If another client has changed a node in the meantime, its value is
+ * kept and the import stops.
+ */
 async function bring(coming: readonly Coming[], { reason }: Answers): Promise<Note> {
   const changes: Change[] = [];
   const way = { text: 'Undo', go: () => void takeBack(changes) };
@@ -213,7 +231,7 @@ async function bring(coming: readonly Coming[], { reason }: Answers): Promise<No
   return coming.length === 0 ? { text: 'Nothing has changed.' } : { text, way };
 }
 
-/** Children go before their parents. */
+/** Undoes an import in reverse order, so that children are deleted before their parents. */
 async function takeBack(changes: readonly Change[]): Promise<void> {
   const reason = 'import undone';
   try {

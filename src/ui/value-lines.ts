@@ -1,12 +1,12 @@
-/** Values as the lines of `rollcall tree export`: made of what a member lists, and read from a file. */
+/** Converts nodes to and from the JSON lines format of `rollcall tree export`. */
 import type { NodeLine } from '../model/export-format.js';
 import { isWithin, parentPath, pathProblem } from '../model/path.js';
 import { textOf } from './value-text.js';
 
-/** As the API lists it. */
+/** A node as the REST API lists it. */
 export interface Listed {
   readonly path: string;
-  /** In base64. */
+  /** The node's value, encoded as base64. */
   readonly data: string;
   readonly nullData: boolean;
   readonly stat: {
@@ -23,10 +23,13 @@ export interface Listed {
 export const bytesIn = (base64: string): ArrayBuffer =>
   Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)).buffer;
 
-/** It ends with the session that made it, so it belongs into no file. */
+/** Returns whether the node is ephemeral. It disappears with its session, so it is not exported. */
 export const isEphemeral = ({ stat }: Listed): boolean => stat.kind === 'NODE_KIND_EPHEMERAL';
 
-/** Lists name what may not be read, without its data and what is below it. `next` stands behind it in the list. */
+/**
+ * Returns whether the user cannot fully read a node. Listings include such nodes without their data
+ * or descendants. `next` is the following node in the listing.
+ */
 export function isHidden({ path, data, stat }: Listed, next: Listed | undefined): boolean {
   if (data === '' && stat.dataLength > 0) return true;
   return stat.childCount > 0 && (next === undefined || !isWithin(next.path, path));
@@ -50,11 +53,14 @@ export function lineOf({ path, data, nullData, stat }: Listed): string {
 export interface Brought {
   readonly path: string;
   readonly data: ArrayBuffer;
-  /** It has an access list or ends by itself, which only `rollcall tree import` can write. */
+  /**
+   * Whether the node has an ACL or expires automatically, so that only `rollcall tree import` can
+   * write it.
+   */
   readonly isSpecial: boolean;
 }
 
-/** Throws a text that names the line and what is wrong with it. */
+/** Parses an export file. Throws an error that names the first invalid line and its problem. */
 export function linesIn(text: string): readonly Brought[] {
   return text.split('\n').flatMap((line, i) => {
     if (line.trim() === '') return [];
@@ -88,7 +94,7 @@ function decoded(data: string): ArrayBuffer {
   }
 }
 
-/** Those with nothing above them in the same file. */
+/** Returns the paths that have no ancestor in the list. */
 export function topsOf(paths: readonly string[]): readonly string[] {
   const all = new Set(paths);
   return paths.filter((path) => {

@@ -1,4 +1,7 @@
-/** What text fields would change by themselves: line ends. A value that is opened and saved keeps every byte. */
+/**
+ * Text helpers for the value editor. A textarea normalizes line endings, so they are converted
+ * back: a value that is opened and saved keeps every byte.
+ */
 
 export type LineEnds = '\n' | '\r\n' | 'mixed';
 
@@ -9,14 +12,16 @@ export function lineEndsOf(text: string): LineEnds {
   return kinds.has('\r\n') ? '\r\n' : '\n';
 }
 
-/** As a text field holds it. */
+/** Normalizes line endings as a textarea does. */
 export const toField = (text: string): string => text.replaceAll('\r\n', '\n');
 
 export function fromField(text: string, ends: LineEnds): string {
   return ends === '\r\n' ? text.replaceAll('\n', '\r\n') : text;
 }
 
-/** Undefined: it is no text. A mark at its start stays. */
+/**
+ * Decodes UTF-8, preserving a byte order mark. Returns undefined if the bytes are not valid UTF-8.
+ */
 export function textOf(bytes: ArrayBuffer): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -27,7 +32,10 @@ export function textOf(bytes: ArrayBuffer): string | undefined {
 
 export const looksLikeJson = (text: string): boolean => /^\s*[[{]/.test(text);
 
-/** Where text that should be JSON is none; undefined: it is. */
+/**
+ * Returns the position and description of a JSON syntax error, or undefined if the text is valid
+ * JSON.
+ */
 export function jsonProblem(text: string): string | undefined {
   try {
     JSON.parse(text);
@@ -40,7 +48,7 @@ export function jsonProblem(text: string): string | undefined {
   }
 }
 
-/** The first bytes, sixteen to a line: "00000010  7b 22 …" */
+/** Formats the first bytes as a hex dump, sixteen per line: "00000010  7b 22 …". */
 export function hexOf(bytes: ArrayBuffer, max = 256): string {
   const digits = Array.from(new Uint8Array(bytes.slice(0, max)), (byte) =>
     byte.toString(16).padStart(2, '0'),

@@ -1,4 +1,4 @@
-/** One value: what it holds, byte for byte, who wrote it and why, and what stood there before. */
+/** Displays one node: its exact value, who wrote it and why, and its value history. */
 
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
@@ -57,7 +57,7 @@ export function ValueCard({ view, value }: { readonly view: ValuesView; readonly
   );
 }
 
-/** Most of what has others below it holds nothing itself. */
+/** Shows only the actions for a node that has children but no value, as most parent nodes do. */
 function Folder({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
   if (!value.mayWrite) return null;
   return (
@@ -68,7 +68,9 @@ function Folder({ view, value }: { readonly view: ValuesView; readonly value: Va
   );
 }
 
-/** A view has only text, and not all of what is long. */
+/**
+ * A node's complete value. The view includes only short text values; others are fetched separately.
+ */
 interface Whole {
   readonly text: string | undefined;
   readonly bytes: ArrayBuffer | undefined;
@@ -143,7 +145,10 @@ function Contents({ view, value, whole, compared }: Shown) {
   );
 }
 
-/** Blanks at the end of a line have broken ports: they are marked, and copied as they are. */
+/**
+ * Displays a text value. Trailing whitespace is highlighted, because it can break values such as
+ * port numbers, and is preserved when copied.
+ */
 function Text({ text }: { readonly text: string }) {
   if (text === '') return <p class="faint">It is empty.</p>;
   const pieces = text.split(/([ \t]+(?=\r?\n|$))/);

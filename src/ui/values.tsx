@@ -1,4 +1,4 @@
-/** The tree of values: names that lead to what they hold. */
+/** The Tree page, which browses nodes and their values. */
 
 import { useSignal } from '@preact/signals';
 import { describeSize } from '../format/units.js';
@@ -67,7 +67,7 @@ function Crumbs({ names }: { readonly names: readonly string[] }) {
   );
 }
 
-/** The same answer, whether there is none or it may not be known. */
+/** Shows the same message whether the node does not exist or the user may not see it. */
 function Nothing({ view }: { readonly view: ValuesView }) {
   return (
     <p class="empty">

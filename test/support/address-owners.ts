@@ -1,4 +1,7 @@
-/** Which machines have an address, as their kernels tell: for how long none had it, and for how long two. */
+/**
+ * Tracks which machines have an IP address assigned, using `ip monitor`, and measures how long two
+ * machines had the same address.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 
@@ -10,7 +13,10 @@ export class AddressOwners {
   readonly #sharedSince = new Map<string, number>();
   readonly #sharedMs = new Map<string, number>();
 
-  /** `namespace`: of the system, with the machine in it. */
+  /**
+   * Starts monitoring a machine's addresses. `namespace` is the Linux network namespace that
+   * simulates the machine.
+   */
   watch(machine: string, namespace: string): void {
     const args = ['-n', namespace, '-o', 'monitor', 'address'];
     const child = spawn('ip', args, { stdio: ['ignore', 'pipe', 'ignore'] });
@@ -25,7 +31,7 @@ export class AddressOwners {
     return [...(this.#owners.get(address) ?? [])];
   }
 
-  /** For how long two had it at once, until now. */
+  /** Returns the total time so far during which more than one machine had the address. */
   sharedMs(address: string): number {
     const since = this.#sharedSince.get(address);
     const running = since === undefined ? 0 : performance.now() - since;

@@ -1,4 +1,7 @@
-/** A backup as a member gives it out: of a state that was driven there. */
+/**
+ * Test fixtures for backups: a sample state, and the backup blocks that a member would stream for
+ * it.
+ */
 import { encodeBackupHead, encodeRows } from '../../src/codec/checkpoint.js';
 import { firstHistory } from '../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId, asTerm } from '../../src/model/ids.js';
@@ -13,7 +16,10 @@ export const VOTERS = ['r1', 'r2', 'r3'].map((name, i) => ({
 }));
 const ROWS_IN_BLOCK = 7;
 
-/** Two servers of one session, one of another, a lock, and nodes. */
+/**
+ * Builds a state with two instances in one session, one instance in another session, a lock, and
+ * some plain nodes.
+ */
 export function drivenState(): Driver {
   const driver = new Driver();
   const [one, other] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];

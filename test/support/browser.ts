@@ -1,4 +1,7 @@
-/** A real browser for tests: Debian's Chromium, driven by playwright-core. Without it such tests are skipped, aloud. */
+/**
+ * Browser helpers for tests: Debian's Chromium, driven by playwright-core. If Chromium is missing,
+ * the tests are skipped with a reason.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
@@ -7,10 +10,13 @@ import { onTestFinished } from 'vitest';
 const PLACES = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
 const executablePath = PLACES.find((path) => existsSync(path));
 
-/** Resolves names of tests to this machine: at "localhost" browsers allow what users are refused elsewhere. */
+/**
+ * Host name that the test browser resolves to this machine. Tests avoid "localhost", where browsers
+ * allow things that they block on other hosts.
+ */
 export const HOST = 'roll.test';
 
-/** What is missing, in words; undefined when there is a browser. */
+/** The reason to skip browser tests, or undefined if a browser is installed. */
 export const missingBrowser =
   executablePath === undefined ? 'no Chromium: apt-get install chromium' : undefined;
 
@@ -24,18 +30,26 @@ export function launchBrowser(): Promise<Browser> {
 export const WIDE = { width: 1280, height: 900 };
 export const NARROW = { width: 360, height: 740 };
 
-/** For what is waited for: less than a test has, so that it is named. */
+/**
+ * Timeout for each Playwright action. It is shorter than the test timeout, so that a failure names
+ * the action that timed out.
+ */
 const STEP_MS = 15_000;
 
 export interface Visit {
   readonly page: Page;
-  /** What the browser complained of: violations of the page's own rules, errors of its script. */
+  /**
+   * Errors that the browser reported, such as Content Security Policy violations and script errors.
+   */
   readonly complaints: string[];
-  /** Addresses of all requests, in order. */
+  /** URLs of all requests, in order. */
   readonly requests: string[];
 }
 
-/** A window of its own, as another person has it. Ends with the test. */
+/**
+ * Opens the address in a new, isolated browser context, as a separate user would. The context
+ * closes when the test ends.
+ */
 export async function visit(
   browser: Browser,
   address: string,
@@ -63,11 +77,11 @@ interface Violation {
   readonly nodes: readonly { readonly html: string; readonly failureSummary: string }[];
 }
 
-/** Where people who see, hear or move otherwise would fail, a line each. */
+/** Runs axe-core on the page and returns one line per accessibility violation. */
 export async function accessProblems(page: Page): Promise<string[]> {
   await page.evaluate(readFileSync(AXE, 'utf8'));
   const found: readonly Violation[] = await page.evaluate(
-    // Fingers need 24 pixels: that rule is off unless it is asked for.
+    // Enable the rule that touch targets must be at least 24 pixels, which is off by default.
     `axe.run({ resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } }).then(({ violations }) => violations)`,
   );
   return found.flatMap(({ id, nodes }) =>
@@ -75,7 +89,7 @@ export async function accessProblems(page: Page): Promise<string[]> {
   );
 }
 
-/** By how many pixels the page is wider than its window. */
+/** Returns by how many pixels the page is wider than the viewport. */
 export function overhang(page: Page): Promise<number> {
   return page.evaluate(
     'document.documentElement.scrollWidth - document.documentElement.clientWidth',

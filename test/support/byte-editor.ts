@@ -1,4 +1,6 @@
-/** Damage to files of a member that is stopped, and copies of its folder to begin again from. */
+/**
+ * Helpers that corrupt the files of a stopped member, and that copy and restore its data directory.
+ */
 import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -9,10 +11,10 @@ export function filesOf(folder: string, name: RegExp): string[] {
   return found.sort().map((file) => join(folder, file));
 }
 
-/** The segments of a log, oldest first. */
+/** Returns the paths of the log segments, oldest first. */
 export const segmentsOf = (dataDir: string): string[] => filesOf(dataDir, /^log-.*\.wal$/);
 
-/** The folder of the newest state. */
+/** Returns the directory of the most recent checkpoint. */
 export function stateOf(dataDir: string): string {
   const folder = filesOf(dataDir, /^state-\d+$/).at(-1);
   if (folder === undefined) throw new Error('there is no state');
@@ -25,14 +27,14 @@ export function edit(file: string, change: (bytes: Buffer) => void): void {
   writeFileSync(file, bytes);
 }
 
-/** Behind the last byte that is not zero. */
+/** Returns the length of the data without its trailing zero bytes. */
 export function usedBytes(bytes: Uint8Array): number {
   return bytes.findLastIndex((byte) => byte !== 0) + 1;
 }
 
 export const usedBytesOf = (file: string): number => usedBytes(readFileSync(file));
 
-/** One bit, of a byte that somebody wrote, at this share of what is used. */
+/** Flips one bit in a non-zero byte, at the given fraction of the file's used length. */
 export function flipBit(file: string, share = 0.5): void {
   edit(file, (bytes) => {
     const from = Math.floor(usedBytes(bytes) * share);
@@ -41,7 +43,7 @@ export function flipBit(file: string, share = 0.5): void {
   });
 }
 
-/** One bit so many bytes before the end. */
+/** Flips one bit in the byte that is `distance` bytes before the end of the file. */
 export function flipBitBeforeEnd(file: string, distance: number): void {
   edit(file, (bytes) => {
     bytes[bytes.length - distance]! ^= 4;
@@ -52,7 +54,10 @@ export function cut(file: string, length: number): void {
   truncateSync(file, length);
 }
 
-/** Answers how to bring the folder back to what it was now; these files stay as they then are. */
+/**
+ * Copies a directory and returns a function that restores it from the copy. The files in `except`
+ * are not restored and keep their latest content.
+ */
 export function keepCopy(folder: string, ...except: readonly string[]): () => void {
   const copy = `${folder}-copy`;
   rmSync(copy, { recursive: true, force: true });
@@ -69,7 +74,7 @@ export function keepCopy(folder: string, ...except: readonly string[]): () => vo
 
 const MAGIC = Buffer.from('RCLF');
 
-/** Where the frames of a segment begin. */
+/** Returns the offsets at which the frames of a log segment start. */
 export function framesOf(bytes: Buffer): number[] {
   const found: number[] = [];
   for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {

@@ -1,20 +1,29 @@
-/** Certificates made on the spot, so that tests need neither a tool nor a key in the repository. */
+/**
+ * Generates X.509 certificates at run time, so that tests need neither an external tool nor a key
+ * in the repository.
+ */
 import { createPrivateKey, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 
 export interface Authority {
-  /** PEM. */
+  /** The CA certificate in PEM format. */
   readonly certificate: string;
-  /** `numbers: false`: for its name alone. */
+  /**
+   * Issues a certificate for a host name. It also covers 127.0.0.1, unless `includeLoopbackIp` is
+   * false.
+   */
   issue(name: string, options?: { readonly numbers: boolean }): Issued;
 }
 
-/** PEM, both. */
+/** A certificate and its private key, both in PEM format. */
 export interface Issued {
   readonly certificate: string;
   readonly key: string;
 }
 
-/** Its certificates are good for a day, for `name` as a host and for 127.0.0.1. */
+/**
+ * Creates a test CA. The certificates that it issues are valid for one day, for the given host name
+ * and for 127.0.0.1.
+ */
 export function createAuthority(name: string): Authority {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const isAuthority = der(0x30, oid('551d13'), der(0x01, Buffer.from([0xff])), octets(SEQ_TRUE));

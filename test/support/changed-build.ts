@@ -1,7 +1,8 @@
 /**
- * The built command with single lines changed, as a copy of its own: members with other limits, so that what takes
- * production minutes takes a test moments, or members of a newer build. Loader hooks could do it without a copy, but
- * on a busy machine a member then starts for many seconds: they answer for each module from another thread.
+ * Creates a copy of the built CLI with individual lines patched. Tests use it to run members with
+ * different limits, so that what takes minutes in production takes moments, or to simulate a newer
+ * build. Loader hooks would avoid the copy, but they resolve each module on another thread, which
+ * delays member startup by many seconds on a busy machine.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,14 +12,14 @@ import { KNOWN_VERSION } from '../../src/model/cluster-version.js';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
 export interface SourceChange {
-  /** Below dist/. */
+  /** Path of the file to patch, relative to dist/. */
   readonly file: string;
-  /** Must stand there. */
+  /** Pattern of the text to replace. It must match. */
   readonly line: RegExp;
   readonly by: string;
 }
 
-/** Other values of limits than those of production. */
+/** Returns patches that replace production limits with the given values. */
 export function otherLimits(limits: Readonly<Record<string, number>>): SourceChange[] {
   return Object.entries(limits).map(([name, value]) => ({
     file: 'model/limits.js',
@@ -27,7 +28,10 @@ export function otherLimits(limits: Readonly<Record<string, number>>): SourceCha
   }));
 }
 
-/** The build of tomorrow: it knows one cluster version more, and quotas came with that. */
+/**
+ * Returns patches that simulate a future build, which supports one more cluster version and
+ * introduces quotas in that version.
+ */
 export function nextBuild(): SourceChange[] {
   const file = 'model/cluster-version.js';
   return [
@@ -40,7 +44,7 @@ export function nextBuild(): SourceChange[] {
   ];
 }
 
-/** One that lacks what members ask each other's machines. */
+/** Returns patches that simulate an older build, which lacks the Diagnose RPC. */
 export function olderBuild(): SourceChange[] {
   return [
     { file: 'gen/version.js', line: /VERSION = '[^']+'/, by: "VERSION = '0.0.9'" },
@@ -48,12 +52,18 @@ export function olderBuild(): SourceChange[] {
   ];
 }
 
-/** Of the command as single modules: bundled, they hold no line of their sources. */
+/**
+ * Selects the unbundled modules for the copy. The bundled CLI cannot be patched, because its code
+ * no longer matches the source lines.
+ */
 function isModule(path: string): boolean {
   return !path.endsWith('.map') && path !== join(ROOT, 'dist', 'command');
 }
 
-/** Makes the copy in that folder, unless it stands there; answers its main module. */
+/**
+ * Creates the patched copy in `dir`, unless it already exists, and returns the path of its main
+ * module.
+ */
 export function changedBuild(folder: string, changes: readonly SourceChange[]): string {
   const dist = join(folder, 'dist');
   const main = join(dist, 'cli', 'main.js');

@@ -3,8 +3,8 @@ import * as sdk from '../../src/client/index.js';
 import { PATIENCE_MS } from './patience.js';
 
 /**
- * The SDK's `connect` with a default deadline that only a hang reaches. The SDK's own default of
- * five seconds can expire on a machine that is short of CPU.
+ * Calls the SDK's `connect` with a default timeout so long that only a hang reaches it. The SDK's
+ * own default of five seconds can expire on a machine that is short of CPU.
  */
 export function connect(
   endpoints: string | readonly string[],

@@ -1,6 +1,6 @@
 /**
- * Real clusters for tests: members as processes of the built command, on free ports, with data in a
- * temporary folder. Whatever a test does, nothing of it is left when the test has ended.
+ * Real clusters for tests. Each member is a process of the built CLI, on free ports, with its data
+ * in a temporary directory. All processes and files are cleaned up when the test ends.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -14,39 +14,54 @@ import { PATIENCE_MS } from './patience.js';
 import { freePorts } from './ports.js';
 
 export const MAIN = fileURLToPath(new URL('../../dist/command/main.js', import.meta.url));
-/** The same before its modules are bundled: what is loaded beside them finds each alone. */
+/** Main module of the unbundled CLI. Use it when preloaded code must access individual modules. */
 export const UNBUNDLED = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const LOG_BYTES_MAX = 64 * 1024;
 const POLL_MS = 20;
 
-/** Doors that open when they are asked for, by `{ dns: true }`; a member says then where, as `dnsPort`. */
+/**
+ * Optional compatibility protocols. An option such as `{ dns: true }` enables one, and each member
+ * then exposes its port, for example as `dnsPort`.
+ */
 const GUESTS = ['zookeeper', 'dns', 'consul', 'eureka'] as const;
 type Guest = (typeof GUESTS)[number];
 type GuestPorts = { readonly [Port in `${Guest}Port`]: number };
 
 export interface TestClusterOptions extends Partial<Readonly<Record<Guest, boolean>>> {
   readonly members?: number;
-  /** The first so many found the cluster; the others join it once they are started. By default all found it. */
+  /**
+   * Number of members that bootstrap the cluster; the others join it when they start. Defaults to
+   * all members.
+   */
   readonly founders?: number;
   readonly logLevel?: string;
-  /** Further flags of `serve`. */
+  /** Additional flags for `rollcall serve`. */
   readonly flags?: readonly string[];
-  /** Peer addresses that members are told of each other, as seen through a proxy. */
+  /**
+   * Returns the peer address that other members use for a member, so that a test can route peer
+   * traffic through a proxy.
+   */
   readonly peerAddress?: (name: string, port: number) => string | Promise<string>;
-  /** Where a member keeps its data; by default in the cluster's own folder. */
+  /**
+   * Returns a member's data directory. Defaults to a directory inside the cluster's temporary
+   * directory.
+   */
   readonly dataDir?: (name: string) => string | undefined;
-  /** How each process is started, unless a start says otherwise. */
+  /** Default launch options for each member process. `start` can override them. */
   readonly launch?: Launch;
-  /** Told how to end it: a hook of a whole file. By default the test that starts it ends it. */
+  /**
+   * Registers the cluster's cleanup function, for example with a file-level hook. By default, the
+   * cluster closes when the current test ends.
+   */
   readonly onEnd?: (close: () => Promise<void>) => void;
 }
 
-/** What surrounds the command of a member. */
+/** Options for launching a member process. */
 export interface Launch {
   readonly env?: NodeJS.ProcessEnv;
-  /** A command that becomes the member: a tracer, a limiter. */
+  /** A wrapper command that executes the member, such as a tracer or a resource limiter. */
   readonly prefix?: readonly string[];
-  /** What differs from the built command. */
+  /** Source patches to apply to a copy of the built CLI. */
   readonly changes?: readonly SourceChange[];
   /** Main module of another build. */
   readonly main?: string;
@@ -59,7 +74,7 @@ export interface TestMember extends GuestPorts {
   readonly httpAddress: string;
   readonly dataDir: string;
   readonly pid: number | undefined;
-  /** The end of what it wrote to stderr. */
+  /** The tail of the member's stderr output. */
   readonly log: string;
 }
 
@@ -86,14 +101,17 @@ export class TestCluster {
     this.#launch = launch;
   }
 
-  /** Resolves when every member is ready. Ends with the test. */
+  /**
+   * Starts a cluster and resolves when every member is ready. The cluster closes when the test
+   * ends.
+   */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = await TestCluster.create(options);
     await cluster.startAll();
     return cluster;
   }
 
-  /** Starts nothing yet. */
+  /** Creates a cluster without starting its members. */
   static async create(options: TestClusterOptions = {}): Promise<TestCluster> {
     if (!existsSync(MAIN)) throw new Error('not built: run `node scripts/setup.mjs`');
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
@@ -149,7 +167,7 @@ export class TestCluster {
     return changedBuild(join(this.folder, name), changes);
   }
 
-  /** Loses the disk of a member that does not run, and starts it as one that joins the others. */
+  /** Deletes the data directory of a stopped member and starts the member again with `--join`. */
   startEmptied(name: string): void {
     const member = this.#find(name);
     rmSync(member.dataDir, { recursive: true });
@@ -160,7 +178,10 @@ export class TestCluster {
     this.start(name);
   }
 
-  /** As its own /readyz says: it serves and follows a leader that has a quorum. */
+  /**
+   * Waits until the member's /readyz succeeds, which means that it serves requests and has a leader
+   * with a quorum.
+   */
   async untilReady(name: string, timeoutMs = PATIENCE_MS): Promise<void> {
     const member = this.#find(name);
     const deadline = performance.now() + timeoutMs;
@@ -173,7 +194,7 @@ export class TestCluster {
     }
   }
 
-  /** Name of the leader that a majority of the members names. */
+  /** Waits until a ready member reports that it is the leader, and returns its name. */
   async untilLeader(timeoutMs = PATIENCE_MS): Promise<string> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
@@ -185,7 +206,10 @@ export class TestCluster {
     }
   }
 
-  /** Without warning, as a crash. SIGSTOP hangs it, SIGCONT wakes it. */
+  /**
+   * Sends a signal to the member's process. SIGKILL simulates a crash, SIGSTOP pauses the member,
+   * and SIGCONT resumes it.
+   */
   signal(name: string, signal: NodeJS.Signals): void {
     this.#find(name).process?.kill(signal);
   }
@@ -210,7 +234,10 @@ export class TestCluster {
     await Promise.all([...this.#members.keys()].map((name) => this.kill(name)));
   }
 
-  /** After `killAll`: another cluster at the same addresses, of members that know nothing of the former. */
+  /**
+   * Bootstraps a new cluster at the same addresses, with empty data directories. Call it after
+   * `killAll`.
+   */
   async foundAnew(): Promise<void> {
     for (const { dataDir } of this.members) rmSync(dataDir, { recursive: true });
     await this.startAll();
@@ -220,7 +247,7 @@ export class TestCluster {
     return this.#find(name).exited;
   }
 
-  /** Kills what runs and removes what was written. */
+  /** Kills all member processes and removes the cluster's temporary directory. */
   async close(): Promise<void> {
     for (const member of this.#members.values()) member.process?.kill('SIGKILL');
     await Promise.all([...this.#members.values()].map(({ exited }) => exited));
@@ -234,7 +261,9 @@ export class TestCluster {
   }
 }
 
-/** Of each member. */
+/**
+ * Number of ports that each member needs: client, peer, HTTP, and one per compatibility protocol.
+ */
 const PORTS = 3 + GUESTS.length;
 
 async function planMembers(
@@ -295,7 +324,7 @@ async function isLeader({ httpAddress }: TestMember): Promise<boolean> {
   return isQuorate && (text ?? '').includes('\nrollcall_raft_is_leader 1\n');
 }
 
-/** undefined: no answer, or none of success. */
+/** Returns the response body, or undefined if the request fails or the status is not 2xx. */
 async function getText(httpAddress: string, path: string): Promise<string | undefined> {
   try {
     const signal = AbortSignal.timeout(1_000);

@@ -1,4 +1,6 @@
-/** Frees what nobody holds any more, so that what is left can be counted. */
+/**
+ * Exposes V8's garbage collector, so that tests can force a collection before they measure memory.
+ */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 

@@ -1,7 +1,8 @@
 /**
- * Members killed inside a chosen call to the system, the nth of its kind in whichever thread comes to it
- * first: before and after writes and syncs of the log, checkpoints and installs, renames, sends. After each
- * death the member starts from what it left, and the whole of the ledger must be there.
+ * Crash injection: kills a member inside the nth system call of a chosen kind, in whichever thread
+ * reaches it first. This covers the points before and after log writes and syncs, checkpoints,
+ * snapshot installs, renames and sends. After each crash the member restarts from its disk, and
+ * every acknowledged write must still exist.
  */
 import { expect } from 'vitest';
 import type { TestCluster } from './cluster.js';
@@ -11,9 +12,9 @@ import { afflicted, tamper, tamperedFromStart } from './strace.js';
 
 export interface CrashPoint {
   readonly calls: string;
-  /** Counted from 1. */
+  /** Which occurrence of the system call triggers the crash, counting from 1. */
   readonly nth: number;
-  /** Waited for so long, where it may never come. */
+  /** How long to wait for the crash, for a system call that may never occur. */
   readonly patienceMs?: number;
 }
 
@@ -24,12 +25,18 @@ const LIMITS = {
   CHECKPOINT_HELD_MS: 500,
 };
 
-/** Checkpoints, trims and full segments within seconds; files are handled one at a time. */
+/**
+ * Launch options under which checkpoints, log trims and segment rotations happen within seconds. A
+ * single I/O thread serializes file operations.
+ */
 export const BUSY = { ...afflicted({ limits: LIMITS }), env: { UV_THREADPOOL_SIZE: '1' } };
 
 const PATIENCE_MS = 10_000;
 
-/** The nth such call from now on is the last thing that the member does; false: it never came to it. */
+/**
+ * Kills a running member in its nth matching system call from now, restarts it, and checks its
+ * state. Returns false if the member never reached that call.
+ */
 export async function crashRunning(
   rig: Rig,
   role: 'leader' | 'follower',
@@ -51,7 +58,10 @@ export async function crashRunning(
   return hasCrashed;
 }
 
-/** By itself, or else by force. */
+/**
+ * Waits for the member to crash, and kills it if it does not. Returns whether it crashed on its
+ * own.
+ */
 async function dies(
   cluster: TestCluster,
   name: string,
@@ -63,7 +73,10 @@ async function dies(
   return hasCrashed;
 }
 
-/** Nodes come and go; answers those that are gone by the word of the cluster. */
+/**
+ * Creates and deletes nodes until stopped. Returns the paths whose deletion the cluster
+ * acknowledged.
+ */
 async function churn({ client, load }: Rig, isOver: () => boolean): Promise<string[]> {
   const gone: string[] = [];
   while (!isOver()) {
@@ -87,7 +100,10 @@ async function expectGone(
   await own.close();
 }
 
-/** So does a member that starts far behind, while it recovers and installs; false: it never came to it. */
+/**
+ * Kills a lagging member in its nth matching system call during startup, while it recovers and
+ * installs a snapshot. Returns false if the member never reached that call.
+ */
 export async function crashStarting(
   rig: Rig,
   { calls, nth, patienceMs }: CrashPoint,
@@ -105,12 +121,15 @@ export async function crashStarting(
   return hasCrashed;
 }
 
-/** The newest that a client has been told. */
+/** Returns the latest revision that a client has observed. */
 async function revisionOf({ client, load }: Rig): Promise<number> {
   return (await client.list(load.parent, { limit: 1 })).revision;
 }
 
-/** A linearizable read at the member itself is never older than what anybody was told before. */
+/**
+ * Asserts that a linearizable read on this member is not older than a revision that a client
+ * observed earlier.
+ */
 async function expectNoStepBack(cluster: TestCluster, name: string, before: number): Promise<void> {
   const own = clientOf([cluster.member(name).clientAddress]);
   const { revision } = await own.list('/', { limit: 1, timeoutMs: 20_000 });

@@ -1,4 +1,7 @@
-/** Certificates of members as `rollcall cert` makes them, in files of a test. */
+/**
+ * Creates member and client certificates as `rollcall cert` does, and writes them to temporary
+ * files.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +15,10 @@ import type { CredentialFiles } from '../../src/security/tls/credentials.js';
 
 export { mintAuthority, type Pair };
 
-/** `hosts`: 127.0.0.1 unless given. `days` may be a fraction, and below 0: it ended then. */
+/**
+ * Issues a member certificate. `hosts` defaults to 127.0.0.1. `days` is the validity and may be
+ * fractional; a negative value gives an expired certificate.
+ */
 export function mint(
   authority: Pair,
   member: string,
@@ -29,7 +35,7 @@ export function mintClientOf(
   return mintClient(authority, { identity: { cluster, client }, days });
 }
 
-/** Removed by `[Symbol.dispose]`. */
+/** A temporary directory for certificate files. `[Symbol.dispose]` removes it. */
 export class CertificateFolder {
   readonly path = mkdtempSync(join(tmpdir(), 'rollcall-certificates-'));
 

@@ -1,4 +1,7 @@
-/** A port that drops whoever dials it, as a dead machine does: its process hangs, and the queue before it is full. */
+/**
+ * Creates a port that silently drops connection attempts, like a dead machine. The listening
+ * process is paused and its accept queue is full.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -9,7 +12,7 @@ const LISTENER = `
 const server = require('node:net').createServer();
 server.listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => console.log(server.address().port));`;
 
-/** Until the test is finished. */
+/** Returns a port that drops all connection attempts until the test finishes. */
 export async function deafPort(): Promise<number> {
   const child = spawn(process.execPath, ['-e', LISTENER], { stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(async () => {
@@ -25,7 +28,7 @@ export async function deafPort(): Promise<number> {
     socket.on('error', () => {});
     onTestFinished(() => void socket.destroy());
   }
-  // The kernel takes two for a backlog of one and lets the rest wait.
+  // With a backlog of one, the kernel completes two connections and leaves the rest pending.
   await vi.waitFor(() => {
     if (filling.filter((socket) => !socket.connecting).length !== 2)
       throw new Error('not full yet');

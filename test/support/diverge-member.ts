@@ -1,4 +1,7 @@
-/** A member of a real cluster whose stored state is made another than that of the others, while it does not run. */
+/**
+ * Modifies the stored state of a stopped member of a real cluster, so that it diverges from the
+ * other members.
+ */
 import { readdirSync } from 'node:fs';
 import { startMember } from '../../src/server/main.js';
 import { createLevelDatabases } from '../../src/storage/level-state-database.js';
@@ -6,7 +9,10 @@ import type { TestCluster, TestMember } from './cluster.js';
 import { divergeState } from './diverge.js';
 import { until } from './drill.js';
 
-/** The others have to run. Answers the path of the node whose data is another now. */
+/**
+ * Changes one node in a stopped member's checkpoint, and returns that node's path. The other
+ * members must be running.
+ */
 export async function divergeMember(cluster: TestCluster, member: TestMember): Promise<string> {
   await takeCheckpoint(cluster, member);
   const name = readdirSync(member.dataDir).find((file) => /^state-\d+$/.test(file))!;
@@ -18,7 +24,10 @@ export async function divergeMember(cluster: TestCluster, member: TestMember): P
   }
 }
 
-/** For a moment it runs in this process, with a checkpoint at every turn. */
+/**
+ * Runs the member briefly in this process, checkpointing after every entry, so that its entire
+ * state is in a checkpoint.
+ */
 async function takeCheckpoint(cluster: TestCluster, { name, dataDir }: TestMember): Promise<void> {
   const addressOf = ({ peerPort }: TestMember) => `127.0.0.1:${peerPort}`;
   const initialMembers = cluster.members.map((one) => {

@@ -1,13 +1,13 @@
 /**
- * Damage that no checksum sees: one row of a stored state is changed, and the digest stored beside it with
- * it. Only a comparison with other members can tell.
+ * Injects corruption that checksums cannot detect: changes one row of a stored state and updates
+ * the stored digest to match. Only a comparison with other members reveals it.
  */
 import { ByteWriter } from '../../src/codec/byte-buffer.js';
 import { decodeRow, writeRowValue } from '../../src/codec/row.js';
 import { LoadingTree } from '../../src/server/replica/recovery.js';
 import type { Row, StateDatabase } from '../../src/storage/state-database.js';
 
-/** Answers the path of the node whose data is another now. */
+/** Changes the data of one node in the stored state, and returns that node's path. */
 export async function divergeState(database: StateDatabase): Promise<string> {
   const view = await database.view();
   await view.close();

@@ -1,4 +1,7 @@
-/** HAProxy, nginx and Caddy, set up as docs/guides/dns.md says, with the ports of a test. Each ends with the test. */
+/**
+ * Starts HAProxy, nginx and Caddy configured as in docs/guides/dns.md, but with the test's ports.
+ * Each proxy stops when the test ends.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,9 +10,9 @@ import { onTestFinished } from 'vitest';
 export interface Plan {
   readonly folder: string;
   readonly port: number;
-  /** Of the members' DNS. */
+  /** The DNS ports of the members. */
   readonly dnsPorts: readonly number[];
-  /** Of the servers, which all have the same. */
+  /** The port that all backend servers listen on. */
   readonly serverPort: number;
 }
 
@@ -25,7 +28,7 @@ export function proxiesMissing(): string | undefined {
   return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`;
 }
 
-/** Where Debian has what only administrators run. */
+/** The environment with /usr/sbin added to PATH, where Debian installs HAProxy and nginx. */
 const pathed = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
 
 export function startHaproxy({ folder, port, dnsPorts }: Plan): DnsProxy {
@@ -119,7 +122,7 @@ http://127.0.0.1:${port} {
 }
 `,
   );
-  // It writes down what it was told, and who it is.
+  // Caddy saves its config and instance ID, so point it at the test's directory.
   const env = { XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder };
   return run('caddy', ['run', '--adapter', 'caddyfile', '--config', file], port, env);
 }

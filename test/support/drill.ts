@@ -1,6 +1,7 @@
 /**
- * Drills run short among the tests and at full length under `node test/tools/drill.mjs`, which sets a file for their
- * figures. Figures are reported, not asserted: they say how fast, tests say whether.
+ * Helpers for failure drills. A drill runs briefly as part of the tests, and at full length under
+ * `node test/tools/drill.mjs`, which sets a file for its measurements. Measurements are reported
+ * but not asserted: they show how fast, while the tests check correctness.
  */
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,12 +10,15 @@ const FIGURES = process.env.ROLLCALL_DRILL_FIGURES;
 
 export const isFullLength = FIGURES !== undefined;
 
-/** As many as this run has time for. */
+/** Returns `full` in a full-length drill, and `short` in a normal test run. */
 export function scaled(short: number, full: number): number {
   return isFullLength ? full : short;
 }
 
-/** Chance repeats itself when this is set to what an earlier run printed. */
+/**
+ * The random seed of the drill. Set ROLLCALL_DRILL_SEED to the seed that an earlier run printed to
+ * reproduce that run.
+ */
 export const seed = Number(process.env.ROLLCALL_DRILL_SEED ?? 1);
 
 export function figure(name: string, value: string | number): void {
@@ -41,7 +45,7 @@ export function summary(values: readonly number[]): string {
 
 const POLL_MS = 25;
 
-/** Resolves with the first answer that is not undefined or false. */
+/** Polls `check` and resolves with its first result that is neither undefined nor false. */
 export async function until<T>(
   look: () => T | Promise<T>,
   what: string,

@@ -1,4 +1,7 @@
-/** Programs that use clients of Eureka as their makers publish them, each a server and a caller of `web`. */
+/**
+ * Test programs built on the official, unmodified Eureka clients. Each program registers a server
+ * and calls the service `web`.
+ */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { install, installPython } from './install.js';
@@ -7,7 +10,7 @@ import { QUICK_START } from './zookeeper/java.js';
 import { fetchJars, missingForMaven } from './zookeeper/maven.js';
 
 const PROGRAMS = fileURLToPath(new URL('./programs/eureka', import.meta.url));
-/** With all that it needs, so that it is the same in a year. */
+/** The Python Eureka client with all its dependencies pinned, so that the test is reproducible. */
 const PYTHON_PACKAGES = [
   'py-eureka-client==0.13.3',
   'anyio==4.16.0',
@@ -22,12 +25,14 @@ const PYTHON_PACKAGES = [
 ];
 
 export interface EurekaClient {
-  /** Of the service that it registers. */
+  /** The name of the service that the program registers. */
   readonly name: string;
-  /** The addresses of members and a port come behind it. */
+  /**
+   * The command that starts the program. The member addresses and a port are appended as arguments.
+   */
   readonly command: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
-  /** Why it is not here. */
+  /** The reason why this client is unavailable on this machine, if it is. */
   readonly missing?: string | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** A copy of an event with some things changed. Copying by fields alone would lose what it looks up. */
+/**
+ * Returns a copy of an event with some fields overridden. `stat` and `data` are copied explicitly,
+ * because they may be getters that a spread would drop.
+ */
 import type { TreeEvent } from '../../src/model/event.js';
 
 export function eventWith(event: TreeEvent, changes: Partial<TreeEvent> = {}): TreeEvent {

@@ -1,10 +1,10 @@
-/** The examples of this repository, run as a reader would run them. */
+/** Runs the examples in docs/examples the way a user would. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
 
-/** What it printed, once it has ended by itself and with one of the codes. */
+/** Runs an example and returns its output. Asserts that it exits with one of the given codes. */
 export async function runExample(
   name: string,
   args: readonly string[],

@@ -3,7 +3,10 @@
 import type { Cancel, Time } from '../../src/lib/environment.js';
 import { systemTime } from '../../src/lib/time/system-clock.js';
 
-/** Virtual time between two turns of the event loop: one session tick of the leader. */
+/**
+ * Virtual time that passes between two event-loop iterations. It equals one session tick of the
+ * leader.
+ */
 const STEP_MS = 100;
 
 interface Timer {
@@ -13,12 +16,15 @@ interface Timer {
   readonly run: () => void;
 }
 
-/** Unlike those of the system clock, its repeating timers do not keep the process alive. */
+/**
+ * A `Time` that follows the system clock and can skip ahead. Unlike the system clock's, its
+ * repeating timers do not keep the process alive.
+ */
 export class FastForwardClock implements Time {
   readonly #timers = new Set<Timer>();
   readonly #wallOriginMs = systemTime.wallMs() - systemTime.nowMs();
   #offsetMs = 0;
-  /** The current time during `advance`, when real time does not count. */
+  /** The virtual time while `advance` is running, during which real time is ignored. */
   #steppedMs: number | undefined;
   #cancelWakeUp: Cancel | undefined;
 
@@ -88,7 +94,7 @@ export class FastForwardClock implements Time {
     return () => void this.#timers.delete(timer);
   }
 
-  /** The earliest timer; of those due at the same time, the oldest. */
+  /** Returns the timer that is due first. Ties go to the timer that was created first. */
   #next(): Timer | undefined {
     let next: Timer | undefined;
     for (const timer of this.#timers) if (!next || timer.dueMs < next.dueMs) next = timer;
@@ -101,7 +107,10 @@ export class FastForwardClock implements Time {
     timer.run();
   }
 
-  /** Outside `advance`, one system timer fires the next timer. */
+  /**
+   * Schedules one system timer to fire the next due timer in real time. Does nothing during
+   * `advance`.
+   */
   #scheduleWakeUp(): void {
     if (this.#steppedMs !== undefined) return;
     this.#cancelWakeUp?.();
@@ -115,7 +124,7 @@ export class FastForwardClock implements Time {
 }
 
 /**
- * Yields for one turn of the event loop, and then until no file operation is pending. Otherwise one
+ * Yields for one event-loop iteration, and then until no file operation is pending. Otherwise one
  * fsync could span seconds of virtual time, and the member would consider its disk stalled.
  */
 async function yieldToIo(): Promise<void> {

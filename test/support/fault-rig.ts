@@ -1,6 +1,6 @@
 /**
- * What most tests of faults begin and end with: a cluster under a load of writes, and the proof that what was
- * acknowledged is there once, at every member, whatever happened in between.
+ * Shared setup and final check for fault injection tests. It starts a cluster under write load, and
+ * afterwards verifies that every acknowledged write exists exactly once on every member.
  */
 import { expect, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
@@ -23,7 +23,7 @@ export async function startRig(
   return rigOn(await TestCluster.start(options), load);
 }
 
-/** A load of its own on a cluster that several tests share. */
+/** Starts a separate write load on an existing cluster, which several tests may share. */
 export async function rigOn(
   cluster: TestCluster,
   { client = clientOf(cluster.endpoints), ...load }: WriteLoadOptions & { client?: Client } = {},
@@ -34,7 +34,10 @@ export async function rigOn(
   return { cluster, client, load: started };
 }
 
-/** Closed with the test. One endpoint: this member and no other. */
+/**
+ * Connects a client that is closed when the test ends. With a single endpoint, the client stays on
+ * that member.
+ */
 export function clientOf(endpoints: readonly string[]): Client {
   const client = connect([...endpoints], { learnMembers: endpoints.length > 1 });
   onTestFinished(() => client.close());
@@ -47,27 +50,33 @@ export async function memberOf(cluster: TestCluster, role: 'leader' | 'follower'
   return cluster.members.find(isIt)!;
 }
 
-/** So many writes more are acknowledged. */
+/** Waits until the given number of further writes has been acknowledged. */
 export function untilWritten(load: WriteLoad, more: number, timeoutMs?: number): Promise<boolean> {
   const count = load.count;
   return until(() => load.count >= count + more, `${more} writes are acknowledged`, timeoutMs);
 }
 
-/** Ends the load. No write failed, none is missing or there twice, whoever is asked. */
+/**
+ * Stops the load and asserts that no write failed, and that none is missing or duplicated on any
+ * member.
+ */
 export async function proveNothingLost({ cluster, load }: Rig): Promise<void> {
   await load.stop();
   expect(load.failures).toEqual([]);
   await proveAcknowledged({ cluster, load });
 }
 
-/** As before, but some writes may have failed: those without effect have none. */
+/**
+ * Stops the load and asserts that every acknowledged write exists exactly once on every member.
+ * Writes may have failed, but one that was reported as not applied must not exist.
+ */
 export async function proveAcknowledged({ cluster, load }: Omit<Rig, 'client'>): Promise<void> {
   await load.stop();
   for (const { clientAddress } of cluster.members)
     expect(await load.compare(clientOf([clientAddress]))).toEqual(NONE);
 }
 
-/** What the member said before it ended: one line that an operator can read, and no trace of calls. */
+/** Waits for a member to exit, and returns its exit status and log output. */
 export async function endOf(cluster: TestCluster, name: string) {
   const { code, signal } = await cluster.exited(name);
   return { code, signal, log: cluster.member(name).log };
@@ -80,7 +89,10 @@ export async function metricOf({ httpAddress }: TestMember, name: string): Promi
   return Number(line.slice(name.length));
 }
 
-/** Killed, and away until the log of no other reaches back to it: it will have to fetch the state. */
+/**
+ * Kills a member and waits until all other members have trimmed their logs past its last entry, so
+ * that it needs a snapshot to catch up.
+ */
 export async function leaveBehind(cluster: TestCluster, name: string): Promise<void> {
   const last = await metricOf(cluster.member(name), 'rollcall_raft_last_index');
   await cluster.kill(name);

@@ -1,4 +1,4 @@
-/** Reads what a subscriber of the gRPC door is told, at the pace of a test. */
+/** Decodes the messages that a gRPC subscriber would receive, at a pace that the test controls. */
 
 import { RollFeed } from '../../src/api/subscription-buffer.js';
 import type { SubscribeResponse } from '../../src/gen/index.js';
@@ -12,7 +12,7 @@ export class FeedReader {
   readonly feed: RollFeed<Buffer>;
   readonly #read: (message: SubscribeResponse) => void;
 
-  /** `path`: of the service. */
+  /** `path` is the tree path of the service. */
   constructor(
     path: string,
     filter: InstanceFilter | undefined,
@@ -27,7 +27,7 @@ export class FeedReader {
       this.#read(codec('SubscribeResponse').decode(bytes));
   }
 
-  /** What waits, or so many messages of it. */
+  /** Reads up to `count` buffered messages; by default, all of them. */
   pull(count = Number.POSITIVE_INFINITY): void {
     for (let i = 0; i < count; i++) {
       const bytes = this.feed.next();

@@ -1,4 +1,7 @@
-/** The argument of programs/fleet.mjs, which runs many registered HTTP servers in one process. */
+/**
+ * Types for the JSON argument of programs/fleet.mjs, which runs many registered HTTP servers in one
+ * process.
+ */
 import { fileURLToPath } from 'node:url';
 import { until } from './drill.js';
 import type { Program } from './hosts.js';
@@ -7,13 +10,13 @@ export const FLEET = fileURLToPath(new URL('./programs/fleet.mjs', import.meta.u
 
 export interface FleetInstance {
   readonly service: string;
-  /** Unique among all services, as Consul requires. */
+  /** The instance ID. It must be unique across all services, as Consul requires. */
   readonly id: string;
   readonly address: string;
-  /** Default: a free port. */
+  /** The port to listen on. Defaults to a free port. */
   readonly port?: number;
   readonly tags?: Readonly<Record<string, string>>;
-  /** How it registers. Default `sdk`. */
+  /** The API through which the instance registers. Defaults to `sdk`. */
   readonly via?: 'sdk' | 'eureka' | 'consul-ttl' | 'consul-http';
   /** Delays the registration, and so shifts its heartbeats against those of the others. */
   readonly delayMs?: number;
@@ -23,9 +26,12 @@ export interface FleetPlan {
   /** HOST:PORT of the listeners of each member. */
   readonly members: readonly Readonly<Record<'grpc' | 'consul' | 'eureka', string>>[];
   readonly instances: readonly FleetInstance[];
-  /** Of sessions, leases and TTL checks. Heartbeats and probes come three times as often. */
+  /**
+   * Timeout of sessions, leases and TTL checks. Heartbeats and probes are sent at a third of this
+   * interval.
+   */
   readonly timeoutMs: number;
-  /** Only for the SDK. */
+  /** Grace period of the session. It applies only to instances that register through the SDK. */
   readonly graceMs?: number;
 }
 

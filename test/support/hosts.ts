@@ -1,6 +1,6 @@
 /**
- * Several machines on this one: network namespaces of Linux, each with addresses of its own, on one switch. Only
- * where the system lets us make them.
+ * Simulates several machines with Linux network namespaces, each with its own addresses and all
+ * connected to one bridge. Requires permission to create network namespaces.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,10 @@ import { ProcessorShare } from './processor-share.js';
 
 const UNUSED_MAC = '02:00:00:00:00:01';
 
-/** What keeps this machine from having several; undefined: nothing. */
+/**
+ * Returns the reason why network namespaces cannot be used on this machine, or undefined if they
+ * can.
+ */
 export function hostsMissing(): string | undefined {
   const name = `rc-try-${process.pid}`;
   try {
@@ -37,7 +40,7 @@ export class Hosts {
     this.ip('hub', 'link', 'set', 'br0', 'up');
   }
 
-  /** Addresses with their prefix length, as in 10.0.0.1/24. */
+  /** Adds a simulated machine. Addresses include their prefix length, as in 10.0.0.1/24. */
   add(name: string, ...addresses: readonly string[]): void {
     this.#addNamespace(name);
     const peer = ['peer', 'name', 'eth0', 'netns', this.nameOf(name)];
@@ -49,7 +52,7 @@ export class Hosts {
   }
 
   addAddress(name: string, address: string): void {
-    // Without this an IPv6 address waits until nobody else claims it.
+    // `nodad` skips IPv6 duplicate address detection, so that the address is usable immediately.
     const atOnce = address.includes(':') ? ['nodad'] : [];
     this.ip(name, 'address', 'add', address, 'dev', 'eth0', ...atOnce);
   }
@@ -58,17 +61,17 @@ export class Hosts {
     this.ip(name, 'address', 'del', address, 'dev', 'eth0');
   }
 
-  /** `ip` as said on that machine. */
+  /** Runs the `ip` command on a simulated machine. */
   ip(name: string, ...args: readonly string[]): void {
     ip('-n', this.nameOf(name), ...args);
   }
 
-  /** A program of Node on that machine. */
+  /** Starts a Node.js program on a simulated machine. */
   run(name: string, ...args: readonly string[]): Program {
     return new Program(this.#start(name, args));
   }
 
-  /** One that ends by itself. */
+  /** Runs a Node.js program on a simulated machine, and returns its exit code and output. */
   async ended(name: string, ...args: readonly string[]): Promise<Ended> {
     const child = this.#start(name, args);
     const [out, err, [code]] = await Promise.all([
@@ -79,7 +82,7 @@ export class Hosts {
     return { code, out, err };
   }
 
-  /** So that no packet goes from one to the other until `join`. */
+  /** Makes an address unreachable from a machine until `reconnect` is called. */
   part(name: string, address: string): void {
     this.ip(name, 'route', 'add', 'unreachable', address);
   }
@@ -97,12 +100,12 @@ export class Hosts {
     this.ip(name, 'neighbour', 'del', address, 'dev', 'eth0');
   }
 
-  /** Each program that begins there from now on has so much of one processor. */
+  /** Limits every program started on this machine from now on to the given fraction of one CPU. */
   slow(name: string, share: number): void {
     this.#slow.set(name, share);
   }
 
-  /** The same for one that runs. */
+  /** Limits a running program to the given fraction of one CPU. */
   slowDown({ pid }: Pick<Program, 'pid'>, share: number): void {
     const part = new ProcessorShare(`${pid}`, share);
     part.add(pid);
@@ -135,13 +138,16 @@ export class Hosts {
     this.#names.push(name);
   }
 
-  /** As the system calls it. */
+  /** Returns the name of a simulated machine's network namespace. */
   nameOf(name: string): string {
     return `${this.#prefix}-${name}`;
   }
 }
 
-/** Says one JSON object a line. */
+/**
+ * A child process that prints one JSON object per line. The parsed objects are collected in
+ * `messages`.
+ */
 export class Program {
   readonly said: Readonly<Record<string, unknown>>[] = [];
   readonly #child: ChildProcess;
@@ -160,7 +166,9 @@ export class Program {
     });
   }
 
-  /** `ip` becomes the program, and keeps its id. */
+  /**
+   * The program's PID. `ip netns exec` replaces itself with the program, so the PID stays the same.
+   */
   get pid(): number {
     return this.#child.pid!;
   }

@@ -1,10 +1,16 @@
-/** Packages installed as by somebody who has nothing of this repository, and the same ones today and in a year. */
+/**
+ * Installs third-party packages reproducibly, and as a user would, without this repository's npm
+ * settings.
+ */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 
 const SETTINGS = new URL('../../.npmrc', import.meta.url);
-/** What the packages need in their turn is no newer: a release of somebody else's fails no test. It is raised with the pins. */
+/**
+ * Transitive dependencies must have been published before this date, so that a third-party release
+ * cannot break a test. Advance it when the pinned versions are updated.
+ */
 const NEWEST = '2026-12-24';
 const ASKED = [
   'install',
@@ -16,7 +22,10 @@ const ASKED = [
 ];
 const OFFLINE = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH)\b/;
 
-/** `packages`: archives, and names with exact versions. Answers why not when the registry is out of reach; anything else fails. */
+/**
+ * Installs npm packages, given as tarballs or as names with exact versions. Returns a reason to
+ * skip the test if the registry is unreachable, and throws on any other failure.
+ */
 export async function install(
   cwd: string,
   packages: readonly string[],
@@ -49,7 +58,10 @@ export async function installPython(target: string, packages: readonly string[])
   return { env: { ...process.env, PYTHONPATH: target, PYTHONDONTWRITEBYTECODE: '1' }, missing };
 }
 
-/** `npm test` hands the settings of this folder on to every npm below it. Those of the machine, as its registry, stay. */
+/**
+ * Returns the environment without this repository's npm settings, which `npm test` passes on to
+ * child npm processes. Machine-wide settings, such as the registry, are kept.
+ */
 function withoutOurSettings(): NodeJS.ProcessEnv {
   const env = { ...process.env };
   for (const [, name] of readFileSync(SETTINGS, 'utf8').matchAll(/^([\w-]+)=/gm))

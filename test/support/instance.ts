@@ -1,4 +1,7 @@
-/** Instances for tests, and the nodes that hold them: complete but for what a test cares about. */
+/**
+ * Factories for test instances and their tree nodes. They fill in defaults for every field that a
+ * test does not set.
+ */
 
 import { wholeSpec } from '../../src/catalog/spec.js';
 import { encodeInstance, instanceAt, instancePath } from '../../src/codec/instance.js';

@@ -1,4 +1,7 @@
-/** An issuer of JWTs as clusters meet them: a server on loopback that says where its keys are, and tokens signed with them. */
+/**
+ * A JWT issuer for tests: an OpenID Connect discovery server on loopback that publishes its keys
+ * and signs tokens with them.
+ */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -13,14 +16,17 @@ import {
 
 export const AUDIENCE = 'rollcall';
 
-/** Undefined leaves one out. */
+/** JWT claims for a test token. Setting a claim to undefined omits it. */
 export type Claims = { readonly [Name in keyof JWTPayload]: JWTPayload[Name] | undefined };
 
 export class TestIssuer {
   readonly url: string;
-  /** What it answers at each path, as JSON; null: nothing, ever. Others: 404. */
+  /**
+   * The JSON response for each path. Null means that the request is never answered; unlisted paths
+   * return 404.
+   */
   readonly pages: Record<string, unknown>;
-  /** Requests so far. */
+  /** Number of requests received so far. */
   asked = 0;
   readonly #server: Server;
   #signing!: {
@@ -55,14 +61,16 @@ export class TestIssuer {
     return this.pages['/keys'] as { keys: JWK[] };
   }
 
-  /** Signs with a new key, the only one that it has from now on. */
+  /**
+   * Replaces the signing key. The new key is the only one that the issuer publishes from now on.
+   */
   async rotate(kid: string, alg = 'ES256'): Promise<void> {
     const { publicKey, privateKey } = await generateKeyPair(alg, { extractable: true });
     this.pages['/keys'] = { keys: [{ ...(await exportJWK(publicKey)), kid, alg, use: 'sig' }] };
     this.#signing = { kid, alg, key: privateKey };
   }
 
-  /** For an hour, unless the claims say something else. */
+  /** Signs a token that is valid for one hour, unless the claims override that. */
   sign(claims: Claims = {}, header: { readonly kid?: string | undefined } = {}): Promise<string> {
     const now = Math.floor(Date.now() / 1000);
     const { alg, key, ...signing } = this.#signing;
@@ -73,7 +81,7 @@ export class TestIssuer {
       .sign(key);
   }
 
-  /** Nobody answers there any more. */
+  /** Stops the issuer's server, so that its URL becomes unreachable. */
   async stop(): Promise<void> {
     this.#server.closeAllConnections();
     this.#server.close();

@@ -1,6 +1,6 @@
 /**
- * ZooKeeper's wire as its clients speak it, written apart from the door: requests into bytes, and replies into
- * fields by the record that each operation is answered with.
+ * Client-side codec for the ZooKeeper wire protocol (Jute), written independently of the ZooKeeper
+ * adapter. It encodes requests, and decodes replies according to each operation's response record.
  */
 
 import type { AclEntry } from '../../src/model/node.js';
@@ -25,14 +25,14 @@ export function long(value: number): Buffer {
 }
 
 export const flag = (value: boolean): Buffer => Buffer.from([value ? 1 : 0]);
-/** undefined: null. */
+/** Encodes a length-prefixed buffer. Undefined is encoded as Jute's null. */
 export const buffer = (bytes: Uint8Array | undefined): Buffer =>
   bytes === undefined ? int(-1) : Buffer.concat([int(bytes.length), bytes]);
 export const text = (value: string | undefined): Buffer =>
   buffer(value === undefined ? undefined : Buffer.from(value));
 export const vector = (parts: readonly Buffer[]): Buffer =>
   Buffer.concat([int(parts.length), ...parts]);
-/** With its length before it, as it goes over the wire. */
+/** Builds a frame: the concatenated parts, prefixed with their total length. */
 export const frame = (...parts: readonly Uint8Array[]): Buffer => buffer(Buffer.concat(parts));
 
 const texts = (values: readonly string[]) => vector(values.map(text));
@@ -118,7 +118,7 @@ function partCode(part: Exclude<Part, { type: 'impossible' }>): number {
   return { delete: 2, setData: 5, check: 13, getData: 4, getChildren: 8 }[part.type];
 }
 
-/** Flags that mean nothing. */
+/** A value of the create flags that corresponds to no node kind. */
 const NO_KIND = 7;
 const FLAGS = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
 
@@ -130,7 +130,7 @@ function createFields(create: CreateRequest, opcode: number): Buffer[] {
   return opcode === 21 ? [...fields, long(ttlMs)] : fields;
 }
 
-// ---- What comes back ----
+// Decoding of replies.
 
 export interface ZooKeeperStat {
   readonly czxid: number;
@@ -153,7 +153,7 @@ export type Field =
   | { readonly type: 'names'; readonly value: readonly string[] }
   | { readonly type: 'stat'; readonly value: ZooKeeperStat }
   | { readonly type: 'acl'; readonly value: readonly AclEntry[] }
-  /** Of a multi. */
+  /** The result of one operation in a multi. */
   | { readonly type: 'result'; readonly opcode: number; readonly fields: readonly Field[] }
   | { readonly type: 'failed'; readonly code: number };
 
@@ -166,7 +166,10 @@ export interface Reply {
 
 type Kind = 'text' | 'bytes' | 'int' | 'names' | 'stat' | 'acl' | 'ids' | 'results';
 
-/** The record of each answer, by the number of the operation; 0 is an event. Others have none. */
+/**
+ * The fields of each response record, by opcode. Opcode 0 is a watch event; unlisted opcodes have
+ * an empty response.
+ */
 const RECORDS: Readonly<Record<number, readonly Kind[]>> = {
   0: ['int', 'int', 'text'],
   1: ['text'],
@@ -190,7 +193,7 @@ const RECORDS: Readonly<Record<number, readonly Kind[]>> = {
   107: ['ids'],
 };
 
-/** Throws when it is not exactly the answer to `opcode`. */
+/** Decodes a reply. Throws unless the bytes are exactly one response to `opcode`. */
 export function readReply(bytes: Uint8Array, opcode: number): Reply {
   const input = new Input(bytes);
   const [xid, zxid, code] = [input.int(), input.long(), input.int()];
@@ -257,7 +260,7 @@ class Input {
     return Array.from({ length: this.int() }, read);
   }
 
-  /** A count, then scheme and user of each. */
+  /** Reads a whoAmI response: a count, followed by the scheme and user of each identity. */
   #ids(): Field[] {
     const count = this.int();
     const kinds = Array.from({ length: 2 * count }, () => 'text' as const);

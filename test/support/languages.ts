@@ -1,6 +1,6 @@
 /**
- * The programs of docs/guides/without-sdk.md, generated, built and run as a reader would, in the languages that
- * this machine has.
+ * Generates, builds and runs the programs in docs/guides/without-sdk.md as a reader would, for each
+ * language installed on this machine.
  */
 import { type ChildProcess, type SpawnSyncOptions, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,12 +20,18 @@ import { findPython } from './python.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PATIENCE_MS = 30_000;
-/** Go compiles its own library and that of gRPC where it never did before: a minute of a whole machine. */
+/**
+ * Timeout for compiling Go code. On first use, Go compiles its standard library and gRPC, which
+ * takes about a minute on an idle machine.
+ */
 export const COMPILE_MS = 600_000;
-/** Where Debian keeps libraries. */
+/** The directories where Debian installs Go and Java libraries. */
 const GO_LIBRARIES = '/usr/share/gocode';
 const JARS = '/usr/share/java';
-/** Debian's Java speaks TLS with gRPC only through this library, which netty looks for by another name than Debian gave it. */
+/**
+ * Paths of the native library that gRPC needs for TLS on Debian's Java. Netty looks for it under a
+ * different name than Debian uses.
+ */
 const JAVA_TLS = ['x86_64', 'aarch64'].map(
   (machine) => `/usr/lib/${machine}-linux-gnu/jni/libnetty-tcnative.so`,
 );
@@ -52,14 +58,16 @@ export function blocksOf(document: string): readonly Block[] {
   }));
 }
 
-/** The program whose first line names the file. */
+/** Returns the code block whose first line is a comment that names the file. */
 export function programOf(blocks: readonly Block[], file: string): string {
   const found = blocks.find(({ text }) => /^(?:#|\/\/) (\S+):/.exec(text)?.[1] === file);
   if (found === undefined) throw new Error(`no program ${file} in the document`);
   return found.text;
 }
 
-/** The lines after `$` of the console block that holds `part`. */
+/**
+ * Returns the shell commands (the lines after `$`) of the console block that contains `substring`.
+ */
 export function commandOf(blocks: readonly Block[], part: string): string {
   const block = blocks.find(({ language, text }) => language === 'console' && text.includes(part));
   if (block === undefined) throw new Error(`no command with ${part} in the document`);
@@ -70,7 +78,9 @@ export function commandOf(blocks: readonly Block[], part: string): string {
     .join('\n');
 }
 
-/** A folder with the protos in it, as the document's commands expect. */
+/**
+ * Creates a temporary directory with a copy of the .proto files, as the guide's commands expect.
+ */
 export function workFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-languages-'));
   spawnSync('cp', ['-r', join(ROOT, 'proto'), folder]);
@@ -86,7 +96,7 @@ export function write(folder: string, file: string, text: string): void {
   writeFileSync(join(folder, file), text);
 }
 
-/** Fails with what the command said. */
+/** Runs a shell command, and throws with its stderr if it fails. */
 export function must(command: string, options: SpawnSyncOptions): void {
   const { status, stderr, error } = spawnSync('bash', ['-c', command], {
     ...options,
@@ -98,10 +108,10 @@ export function must(command: string, options: SpawnSyncOptions): void {
 export const has = (command: string): boolean =>
   spawnSync('bash', ['-c', `command -v ${command}`], { stdio: 'ignore' }).status === 0;
 
-/** What is missing for Go; undefined when nothing is. */
+/** Returns the missing Go tools and libraries, or undefined if all are installed. */
 export function missingForGo(): string | undefined {
   const commands = ['go', 'protoc', 'protoc-gen-go', 'protoc-gen-go-grpc'].filter((it) => !has(it));
-  // The last is there from version 1.4 on, which the generated code needs.
+  // wire.go exists only in golang/protobuf 1.4 and later, which the generated code requires.
   const libraries = ['google.golang.org/grpc', 'github.com/golang/protobuf/proto/wire.go']
     .map((name) => join(GO_LIBRARIES, 'src', name))
     .filter((path) => !existsSync(path));
@@ -114,8 +124,8 @@ function goEnvironment(path: string): NodeJS.ProcessEnv {
 }
 
 /**
- * Before any member starts, and in no test's time. Go keeps the result; what fails here fails again, with its reason, when a
- * program is built.
+ * Warms Go's build cache. Call it before any member starts, so that it does not count against a
+ * test's timeout. Errors are ignored here, because they recur with details when a program is built.
  */
 export async function compileGoLibraries(): Promise<void> {
   if (missingForGo() !== undefined) return;
@@ -123,7 +133,7 @@ export async function compileGoLibraries(): Promise<void> {
   await once(spawn('go', ['build', 'google.golang.org/grpc'], { env, stdio: 'ignore' }), 'close');
 }
 
-/** What is missing for Java; undefined when nothing is. */
+/** Returns the missing Java tools and libraries, or undefined if all are installed. */
 export function missingForJava(): string | undefined {
   const commands = ['javac', 'protoc', 'grpc_java_plugin'].filter((it) => !has(it));
   const jars = JAVA_LIBRARIES.map((name) => `${name}.jar`).filter(
@@ -138,7 +148,7 @@ const JAVA_CLASS_PATH = ['.', ...JAVA_LIBRARIES.map((name) => join(JARS, `${name
 export const missingForPython = (): string | undefined =>
   findPython() === undefined ? 'Python with grpcio: python3-grpc-tools' : undefined;
 
-/** How a program of the document is started: its words come behind the command. */
+/** How to start a built program from the guide. Its arguments are appended to `command`. */
 export interface Built {
   readonly command: readonly string[];
   readonly cwd: string;
@@ -186,7 +196,7 @@ export class Program {
   constructor(command: readonly string[], cwd: string, env: NodeJS.ProcessEnv = process.env) {
     const [file, ...args] = command as [string, ...string[]];
     this.child = spawn(file, args, { cwd, env, stdio: ['pipe', 'pipe', 'pipe'] });
-    // It may have ended.
+    // Ignore write errors on stdin, because the program may already have exited.
     this.child.stdin!.on('error', () => {});
     this.ended = new Promise((resolve) => void this.child.once('close', resolve));
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
@@ -207,7 +217,7 @@ export class Program {
     return this.#err;
   }
 
-  /** The first line after the `from`th that fits. */
+  /** Waits for the first output line at or after index `from` that matches the pattern. */
   async until(pattern: RegExp, from = 0, patienceMs = PATIENCE_MS): Promise<string> {
     const deadline = performance.now() + patienceMs;
     for (;;) {

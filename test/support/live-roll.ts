@@ -1,26 +1,31 @@
 /**
- * Registrars that live through a drill, and a watcher that notes every leave it is told of. While the
- * registrars live, there must be none.
+ * Keeps instances registered throughout a drill, and records every leave event that a watcher
+ * receives. No instance may leave while its client is alive.
  */
 import { type Client, connect, type Registration } from '../../src/client/index.js';
 
 export interface LiveRollOptions {
   readonly endpoints: readonly string[];
-  /** Where the watcher looks; by default where the registrars call. */
+  /** Endpoints for the watcher. Defaults to those of the registering clients. */
   readonly watchAt?: readonly string[];
   readonly clients: number;
-  /** Registrations of each client, every one on a session of its own: 1. */
+  /** Number of registrations per client, each in its own session. Defaults to 1. */
   readonly perClient?: number;
   readonly service?: string;
   readonly sessionTimeoutMs?: number;
-  /** For a registration to be there. */
+  /** Timeout for each registration. */
   readonly timeoutMs?: number;
-  /** Stay at these endpoints, as through a proxy. */
+  /**
+   * Set to false to keep the clients on the given endpoints, for example to stay behind a proxy.
+   */
   readonly learnMembers?: boolean;
   readonly onEnd: (close: () => Promise<void>) => void;
 }
 
-/** Clients that register side by side, and what each registers at once: a burst that a busy machine still answers in time. */
+/**
+ * Number of clients that register concurrently, and of concurrent registrations per client. It is
+ * small enough for a busy machine to respond in time.
+ */
 const BATCH = 10;
 const SESSION_MS = 10_000;
 const PATIENCE_MS = 20_000;
@@ -30,7 +35,9 @@ export class LiveRoll {
   readonly leaves: string[] = [];
   /** Ids of instances that were listed as suspects. */
   readonly suspected: string[] = [];
-  /** Endings of registrations: REPLACED, FAILED and the like, and every registering anew. */
+  /**
+   * Unexpected registration states, such as REPLACED or FAILED, including every re-registration.
+   */
   readonly upsets: string[] = [];
   readonly service: string;
   readonly #clients: Client[] = [];
@@ -51,7 +58,7 @@ export class LiveRoll {
     return roll;
   }
 
-  /** How many the watcher sees. */
+  /** Number of instances that the watcher currently sees. */
   get size(): number {
     return this.#present.size;
   }
@@ -89,7 +96,7 @@ export class LiveRoll {
     const target = { address: '127.0.0.1', port: 10_000 + number };
     const registration = await client.register(this.service, target, {
       id: `live-${number}`,
-      // Registrations with one timeout share a session.
+      // Registrations with the same timeout share a session, so give each a slightly different one.
       sessionTimeoutMs: sessionTimeoutMs + extraMs,
       timeoutMs,
     });

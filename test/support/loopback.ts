@@ -1,16 +1,19 @@
 /**
- * Machines of their own on this one: addresses at which the documented ports are free, so that commands run as they are
- * written. Only Linux has all of 127.0.0.0/8.
+ * Provides loopback addresses that act as separate machines, with the default ports free, so that
+ * documented commands run unmodified. Only Linux routes all of 127.0.0.0/8 to loopback.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { DOORS } from '../../src/protocols/definitions.js';
 
-/** What keeps this machine from it; undefined: nothing. */
+/**
+ * Returns the reason why the loopback range is unavailable on this machine, or undefined if it is
+ * available.
+ */
 export const loopbackMissing = (): string | undefined =>
   process.platform === 'linux' ? undefined : 'needs the loopback addresses of Linux';
 
-/** The n-th address of a network that nobody else uses. */
+/** Finds an unused loopback /24 network, and returns a function that gives its nth address. */
 export async function freeNetwork(): Promise<(host: number) => string> {
   const part = (): number => 16 + Math.floor(Math.random() * 200);
   for (;;) {

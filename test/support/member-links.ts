@@ -1,14 +1,20 @@
-/** Proxies between the members of a cluster, so that one can be cut off from the others, and not from its clients. */
+/**
+ * Proxies between the members of a cluster, which can partition a member from its peers while its
+ * clients stay connected.
+ */
 import { onTestFinished } from 'vitest';
 import type { TestMember } from './cluster.js';
 import { LinkProxy } from './proxy.js';
 import { holdsPort } from './socket-owner.js';
 
 export class MemberLinks {
-  /** In front of the peer port of each member. */
+  /** The proxy in front of each member's peer port, by member name. */
   readonly #links = new Map<string, LinkProxy>();
 
-  /** For the cluster that they are to be in front of. They end with the test. */
+  /**
+   * Pass this as the cluster's `peerAddress` option to put a proxy in front of each member. The
+   * proxies close when the test ends.
+   */
   readonly peerAddress = async (name: string, port: number): Promise<string> => {
     const proxy = await LinkProxy.start({ target: `127.0.0.1:${port}` });
     onTestFinished(() => proxy.close());
@@ -16,7 +22,7 @@ export class MemberLinks {
     return proxy.address;
   };
 
-  /** From and to all other members nothing passes, and nothing is closed. */
+  /** Drops all traffic between this member and its peers, without closing any connection. */
   cutOff({ name, pid }: TestMember): void {
     const isItsOwn = (port: number): boolean => holdsPort(pid!, port);
     for (const [target, link] of this.#links)

@@ -1,6 +1,7 @@
 /**
- * A real Prometheus with the rules of cluster/prometheus, and a real Alertmanager with the routes of cluster/alertmanager, in
- * which every receiver is a webhook of the test. Both end with the test.
+ * Runs a real Prometheus with the rules in cluster/prometheus, and a real Alertmanager with the
+ * routes in cluster/alertmanager. Every receiver is replaced by a webhook of the test. Both
+ * processes stop when the test ends.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,14 +18,14 @@ import { freePorts } from './ports.js';
 
 const CLUSTER = fileURLToPath(new URL('../../cluster/', import.meta.url));
 
-/** Whom Prometheus asks. */
+/** A group of addresses that Prometheus scrapes. */
 export interface Target {
-  /** Default: members. */
+  /** The `job` label. Defaults to that of the members. */
   readonly job?: string;
-  /** The label of their cluster. */
+  /** The `cluster` label. */
   readonly cluster?: string;
   readonly addresses: readonly string[];
-  /** They speak TLS, with certificates of this CA for `localhost`. */
+  /** If set, the targets use TLS, with certificates for `localhost` issued by this CA. */
   readonly caFile?: string;
 }
 
@@ -37,15 +38,21 @@ export interface Heard {
 }
 
 export interface Pace {
-  /** Between two scrapes, and two looks at the rules. Default: as in production. */
+  /** The scrape and rule evaluation interval. Defaults to the production value. */
   readonly interval?: string;
-  /** Until Prometheus says an alarm again, and Alertmanager what has changed since. Default: as in production. */
+  /**
+   * Prometheus's alert resend delay and Alertmanager's group interval. Defaults to the production
+   * values.
+   */
   readonly groupInterval?: string;
-  /** What rules look back to in place of a quarter of an hour. */
+  /** Replaces the 15-minute lookback window in the rules. */
   readonly quarter?: string;
 }
 
-/** Set where the tests that need them must be skipped: why. */
+/**
+ * Returns the reason to skip tests if Prometheus or Alertmanager is not installed, or undefined if
+ * both are.
+ */
 export const monitoringMissing = (): string | undefined => {
   const tools = ['prometheus', 'prometheus-alertmanager'];
   const missing = tools.filter((tool) => spawnSync(tool, ['--version']).error !== undefined);
@@ -77,7 +84,10 @@ export class Monitoring {
     return monitoring;
   }
 
-  /** When the webhook was told so of that alarm, first after that moment. */
+  /**
+   * Waits for the first matching alert notification that the webhook received at or after
+   * `sinceMs`.
+   */
   async told(
     what: Pick<Heard, 'alert' | 'status'> & { readonly cluster?: string },
     sinceMs: number,
@@ -91,7 +101,10 @@ export class Monitoring {
     return until(() => this.heard.find(isIt), `${what.alert} is ${what.status}`, patienceMs);
   }
 
-  /** Each series of the answer as its labels and values, one a second. */
+  /**
+   * Runs a range query with a one-second step. Returns each series as JSON of its labels and
+   * distinct values.
+   */
   async ask(query: string, fromSeconds: number, toSeconds: number): Promise<string[]> {
     const range = { query, start: String(fromSeconds), end: String(toSeconds), step: '1' };
     const response = await fetch(`${this.url}/api/v1/query_range?${new URLSearchParams(range)}`);
@@ -152,7 +165,7 @@ export class Monitoring {
       `--config.file=${file}`,
       storage,
       `--web.listen-address=127.0.0.1:${port}`,
-      // What it says before it has found Alertmanager is lost until then.
+      // Alerts sent before Prometheus has discovered Alertmanager are lost until the next resend.
       `--rules.alert.resend-delay=${pace.groupInterval ?? '1m'}`,
     );
   }

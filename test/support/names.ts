@@ -1,4 +1,4 @@
-/** Lists of names as plain texts, and the other way round. */
+/** Converts between a `NameList` and a plain array of strings. */
 import type { NameList } from '../../src/model/node.js';
 
 export function textsOf({ parts }: NameList): string[] {

@@ -1,4 +1,7 @@
-/** Tests that need more than every machine has: skipped, counted, and with the reason, where it is missing. */
+/**
+ * Skips a test with the given reason if a tool that it needs is missing, so that the skip is
+ * counted and reported.
+ */
 import type { TestContext } from 'vitest';
 
 export function needs(context: TestContext, missing: string | undefined): void {

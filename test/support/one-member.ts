@@ -1,4 +1,7 @@
-/** A cluster of one member for all tests of a file, with a client and the commands that are tried there. */
+/**
+ * A single-member cluster shared by all tests of a file, with a client and a runner for CLI
+ * commands.
+ */
 import { afterAll, beforeAll } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster } from './cluster.js';
@@ -10,7 +13,10 @@ export interface OneMember {
   readonly client: Client;
 }
 
-/** There once the first test begins. */
+/**
+ * Registers hooks that start and stop the cluster. The fixture's fields are set before the first
+ * test runs.
+ */
 export function withOneMember(): OneMember {
   const processes = new Processes();
   const rig = { processes } as { -readonly [Part in keyof OneMember]: OneMember[Part] };

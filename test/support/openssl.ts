@@ -1,4 +1,7 @@
-/** The tool of most people's own CAs, where it is. */
+/**
+ * The reason to skip tests that need the `openssl` command, which most private CAs use. Undefined
+ * if it is installed.
+ */
 import { spawnSync } from 'node:child_process';
 
 export const opensslMissing =

@@ -1,4 +1,4 @@
-/** The package as it is published: packed from the build that the tests use. */
+/** Creates the npm tarball as it would be published, from the build that the tests use. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -11,7 +11,7 @@ export interface Packed {
   readonly files: readonly { readonly path: string }[];
 }
 
-/** Without scripts and without the network. */
+/** Runs `npm pack` into `dir`, without lifecycle scripts or network access. */
 export async function pack(folder: string): Promise<Packed> {
   const asked = ['pack', '--json', '--offline', '--ignore-scripts', '--pack-destination', folder];
   const { stdout } = await promisify(execFile)('npm', asked, { cwd: ROOT });

@@ -1,4 +1,7 @@
-/** Three real members, a browser, and servers to look at: what the tests of the page have in common. Lives as long as a file of tests. */
+/**
+ * The shared fixture of the web UI tests: three real members, a browser and a runner for server
+ * processes. It lasts for one test file.
+ */
 import type { Browser, BrowserContextOptions } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, vi } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
@@ -13,13 +16,16 @@ export interface PageRig {
   readonly cluster: TestCluster;
   readonly client: Client;
   readonly processes: Processes;
-  /** Of the page at a member, as "http://127.0.0.1:8657/ui/". */
+  /** Returns the URL of a member's web UI, such as "http://127.0.0.1:8657/ui/". */
   address(member?: string): string;
-  /** Opens a place, as "services/web", or an address, in a window of its own. */
+  /** Opens a UI route such as "services/web", or a full URL, in a new browser context. */
   open(place: string, options?: BrowserContextOptions & { readonly at?: string }): Promise<Visit>;
 }
 
-/** To be asked for within a test. Without a browser each test is skipped, aloud. */
+/**
+ * Registers the fixture's hooks and returns a getter to call inside tests. If no browser is
+ * installed, each test is skipped with that reason.
+ */
 export function pageRig(options: TestClusterOptions = {}): () => PageRig {
   vi.setConfig({ testTimeout: START_MS });
   let rig: PageRig | undefined;

@@ -1,2 +1,5 @@
-/** The deadline for an event that must happen. It only detects hangs; benchmarks measure speed. */
+/**
+ * Timeout for waiting on an event that must happen. It only detects hangs; benchmarks measure
+ * speed.
+ */
 export const PATIENCE_MS = 30_000;

@@ -1,6 +1,7 @@
 /**
- * The pods of cluster/kubernetes as processes: the arguments, environment, mounts and probes of the manifests, done as
- * Kubernetes would. Each start of a pod has a new address, and its name leads there when the headless service says so.
+ * Emulates the pods of cluster/kubernetes as local processes, applying the arguments, environment,
+ * mounts and probes of the manifests as Kubernetes would. Each pod start gets a new address, and
+ * its DNS name resolves when the headless service publishes it.
  */
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,7 +28,7 @@ interface Probe {
 }
 
 interface Container {
-  /** For the entry point of the image, which runs them. */
+  /** The command line that the image's entry point runs. */
   readonly args: readonly string[];
   readonly env: readonly Variable[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
@@ -99,7 +100,7 @@ export class Pods {
     return new Pods(await freeNetwork());
   }
 
-  /** Where the Secret is mounted. */
+  /** The directory in which the certificate Secret is mounted. */
   get certificates(): string {
     return join(this.folder, 'certificate');
   }
@@ -115,9 +116,10 @@ export class Pods {
     if (program !== 'rollcall') throw new Error(`starts ${program}`);
     mkdirSync(this.#volumeOf('data', name), { recursive: true });
     const names = { ROLLCALL_TEST_NAMES: this.#namesOf(name), NODE_OPTIONS: `--import=${HOOK}` };
-    // Its own name stands in /etc/hosts before it starts.
+    // A pod's own name is in /etc/hosts before it starts.
     this.#writeNames(name, { [this.#hostOf(name)]: address });
-    // A pod has a network of its own, in which everywhere is its one address.
+    // A pod has its own network namespace, so listening on 0.0.0.0 means listening on its one
+    // address.
     const own = args.map((arg) => arg.replace('=0.0.0.0', `=${address}`));
     const mounted = own.map((arg) => this.#mount(arg, name));
     const env = { PATH: process.env.PATH, ...Object.fromEntries(variables), ...names };
@@ -127,7 +129,7 @@ export class Pods {
     return started;
   }
 
-  /** As when its node is lost. */
+  /** Kills a pod, as when its node fails. */
   async kill(name: string): Promise<void> {
     const pod = this.#find(name);
     pod.process.kill('SIGKILL');
@@ -144,7 +146,7 @@ export class Pods {
     return this.#find(name).address;
   }
 
-  /** Where connections to that service go. */
+  /** Returns the addresses of the pods behind a Service. */
   behind(service: string): string[] {
     return [...this.#publishedBy(service)].map(([, { address }]) => address);
   }
@@ -153,7 +155,10 @@ export class Pods {
     return this.#find(name).process;
   }
 
-  /** Whether that probe of the pod succeeds. */
+  /**
+   * Runs one probe of a pod and returns whether it succeeds. A readiness probe also updates the
+   * pod's readiness.
+   */
   async probe(
     name: string,
     kind: 'startupProbe' | 'livenessProbe' | 'readinessProbe',
@@ -173,7 +178,7 @@ export class Pods {
     return isGood;
   }
 
-  /** What each that runs has said last. */
+  /** Returns the tail of each running pod's output. */
   logs(): string {
     const logs = [...this.#running].map(
       ([name, { process }]) => `${name}: ${process.lines.join()}\n${process.err}`,
@@ -219,12 +224,17 @@ export class Pods {
     );
   }
 
-  /** Claims are of one pod each, all else of all. */
+  /**
+   * Returns a volume's directory. The data volume claim is per pod; all other volumes are shared.
+   */
   #volumeOf(name: string, pod: string): string {
     return join(this.folder, name === 'data' ? `data-${pod}` : name);
   }
 
-  /** Names lead to pods that run, and to others than itself only when they are published. */
+  /**
+   * Updates each pod's DNS records. A pod always resolves its own name, and other running pods only
+   * if they are published.
+   */
   #publish(): void {
     const published = this.#publishedBy(this.#set.spec.serviceName);
     const names = Object.fromEntries(
@@ -255,13 +265,16 @@ export class Pods {
     return `${pod}.${this.#domain}`;
   }
 
-  /** It stands for all of them. */
+  /** The DNS name of the headless service, which resolves to all published pods. */
   get #domain(): string {
     return `${this.#set.spec.serviceName}.${NAMESPACE}.svc.cluster.local`;
   }
 }
 
-/** What Kubernetes tells every container of the services beside it, unless told not to. */
+/**
+ * Returns the environment variables that Kubernetes injects for a Service, unless
+ * `enableServiceLinks` is false.
+ */
 function linksOf({ metadata, spec }: Service): [string, string][] {
   if (spec.clusterIP === 'None') return [];
   const name = metadata.name.toUpperCase().replaceAll('-', '_');
@@ -273,7 +286,7 @@ function linksOf({ metadata, spec }: Service): [string, string][] {
   ];
 }
 
-/** As Kubernetes has it: what is not known stays as it is. */
+/** Expands `$(NAME)` references as Kubernetes does: unknown variables are left unchanged. */
 function expand(text: string, variables: ReadonlyMap<string, string>): string {
   return text.replace(/\$\(([A-Z_]+)\)/g, (whole, name: string) => variables.get(name) ?? whole);
 }

@@ -1,10 +1,10 @@
 /**
- * Free ports for members. They lie below the ephemeral range, so a member that is down for a while
- * finds its ports free when it restarts.
+ * Allocates free ports for test members. The ports are below the ephemeral range, so a member that
+ * is down for a while still finds them free when it restarts.
  *
- * A port looks free until its member listens, so each process draws from a block of its own. It
- * reserves the block by listening on its first port, which also keeps two test runs on one machine
- * apart, and needs no cleanup.
+ * A port looks free until its member listens on it, so each test process allocates from its own
+ * block. It reserves the block by listening on the block's first port, which also isolates
+ * concurrent test runs and needs no cleanup.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server } from 'node:net';
@@ -23,7 +23,7 @@ const BASES_PER_BLOCK = 10;
 const BASE_STEP = 30;
 
 let reserved: Promise<number> | undefined;
-/** Both counters only rise, so a port is reused as late as possible. */
+/** Both counters only increase, so that a port is reused as late as possible. */
 let portsDrawn = Math.floor(Math.random() * PORTS_PER_BLOCK);
 let basesDrawn = Math.floor(Math.random() * BASES_PER_BLOCK);
 
@@ -51,7 +51,7 @@ function ownBlock(): Promise<number> {
   return reserved;
 }
 
-/** A base port at which three members of a local cluster find all of their ports free. */
+/** Returns a base port at which all ports of a three-member local cluster are free. */
 export async function freeBasePort(): Promise<number> {
   const block = await ownBlock();
   for (;;) {
@@ -65,7 +65,7 @@ export async function freeBasePort(): Promise<number> {
   }
 }
 
-/** `count` distinct ports that are free now. */
+/** Returns `count` distinct ports that are currently free. */
 export async function freePorts(count: number): Promise<number[]> {
   const first = FIRST_PORT + (await ownBlock()) * PORTS_PER_BLOCK;
   const servers: Server[] = [];

@@ -1,10 +1,13 @@
 /** Extracts the parts of a process's output that tests can match without pinning its wording. */
 import { redact } from './redact.js';
 
-/** For the `values` of `stable`: member names that depend on an election, and measured times. */
+/**
+ * Patterns for the `values` of `normalizeOutput`: member names, which depend on an election, and
+ * measured durations.
+ */
 export const MEMBER_NAME = /\br\d\b/g;
 export const DURATION = /\b(?:\d+(?:\.\d+)? ?(?:ms|s|m|h))+\b/g;
-/** The user, host and principal that the audit log records for a command. */
+/** Matches the user, host and principal that the audit log records for a command. */
 export const OPERATOR = /[\w.-]+@[\w.-]+(?: as [\w:.]*\w)?/g;
 
 /** Like `redact`, and also replaces revisions, sessions, their labels, ports and short times. */
@@ -18,12 +21,12 @@ export function stable(output = '', values: Parameters<typeof redact>[1] = {}): 
     .trimEnd();
 }
 
-/** The whole numbers in `text`, in order. Digits within a name such as `r1` do not count. */
+/** Returns the integers in `text`, in order. Digits within a name such as `r1` are ignored. */
 export function numbersIn(text = ''): number[] {
   return (text.match(/\b\d+\b/g) ?? []).map(Number);
 }
 
-/** The JSON records in a member's log that have this `event`. */
+/** Returns the JSON records in a member's log that have this `event`. */
 export function logRecords(log: string, event: string): Record<string, unknown>[] {
   // The first line may be truncated, and the last one incomplete.
   return log
@@ -33,12 +36,12 @@ export function logRecords(log: string, event: string): Record<string, unknown>[
     .filter((record) => record.event === event);
 }
 
-/** The `event` of every record in a member's log. */
+/** Returns the `event` of every record in a member's log. */
 export function logEvents(log: string): string[] {
   return [...log.matchAll(/"event":"([^"]+)"/g)].map((match) => match[1]!);
 }
 
-/** What a member printed besides its JSON log: the error that it exited with. */
+/** Returns a member's output other than its JSON log, which is the error that it exited with. */
 export function exitMessage(log: string): string {
   return log
     .split('\n')

@@ -1,6 +1,6 @@
 /**
- * Real `rollcall` processes from the built package, for tests end to end. Everything started here is
- * killed by `stopAll`, which a test calls when it is done, whatever came of it.
+ * Runs real `rollcall` processes from the built package for end-to-end tests. A test must call
+ * `stopAll` when it finishes, whatever the result, to kill everything that it started.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
@@ -8,7 +8,7 @@ import { MAIN } from './cluster.js';
 import { PATIENCE_MS } from './patience.js';
 
 export interface Ended {
-  /** 128 + the number of the signal that ended it. */
+  /** The exit code, or 128 plus the signal number if a signal killed the process. */
   readonly code: number;
   readonly out: string;
   readonly err: string;
@@ -16,11 +16,11 @@ export interface Ended {
 
 export interface ProcessOptions {
   readonly cwd?: string;
-  /** Something can be written to it. */
+  /** Whether to open a pipe to the process's standard input. */
   readonly withInput?: boolean;
 }
 
-/** A process whose output can be waited for. */
+/** A running `rollcall` process whose output a test can wait for. */
 export class Process {
   readonly child: ChildProcess;
   readonly ended: Promise<Ended>;
@@ -45,8 +45,9 @@ export class Process {
     this.ended = new Promise((resolve) => {
       this.child.once('exit', (exitCode, signal) => {
         const code = exitCode ?? 128 + constants.signals[signal!];
-        // What it started may hold its pipes open for longer; nobody waits for that. Node.js may tell of an exit before it has read the last
-        // output, and reads that in the next turn of its event loop.
+        // Do not wait for the pipes to close, because the process's children may keep them open.
+        // Node.js can report the exit before it has read the last output, which it does in the next
+        // event-loop iteration.
         setImmediate(() => setImmediate(() => resolve({ code, out: this.#out, err: this.#err })));
       });
     });
@@ -64,7 +65,10 @@ export class Process {
     return this.#err;
   }
 
-  /** Resolves with the first defined answer of `look`, asked again after each output. */
+  /**
+   * Resolves with the first defined result of `check`, which is called again after each chunk of
+   * output.
+   */
   until<T>(look: (process: this) => T | undefined, timeoutMs = PATIENCE_MS): Promise<T> {
     return new Promise((resolve, reject) => {
       const finish = (settle: () => void) => {
@@ -94,14 +98,15 @@ export class Process {
   }
 }
 
-/** Commands against one cluster. */
+/** Starts CLI commands against one cluster and tracks them for cleanup. */
 export class Processes {
   readonly #running: Process[] = [];
   endpoints: readonly string[] = [];
 
   start(...args: string[]): Process {
     const endpoints = this.endpoints.join(',');
-    // `nohup npm test` is meant for the tests alone.
+    // Clear `_`, so that `nohup npm test` does not make the CLI think that it runs under nohup
+    // itself.
     const env = { ...process.env, _: '', ROLLCALL_ENDPOINTS: endpoints, NO_COLOR: '1' };
     const started = new Process(args, env);
     this.#running.push(started);

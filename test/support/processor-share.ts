@@ -1,4 +1,7 @@
-/** A part of one processor for some processes together: a machine that is too small, or has too much to do. Control groups of Linux. */
+/**
+ * Limits a group of processes to a fraction of one CPU with Linux cgroups, to simulate a small or
+ * overloaded machine.
+ */
 import { mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -20,7 +23,7 @@ const LAYOUTS: readonly Layout[] = [
   { root: '/sys/fs/cgroup', limit: (quotaUs) => [['cpu.max', `${quotaUs} ${PERIOD_US}`]] },
 ];
 
-/** What keeps this machine from it; undefined: nothing. */
+/** Returns the reason why CPU quotas cannot be used on this machine, or undefined if they can. */
 export function sharesMissing(): string | undefined {
   try {
     new ProcessorShare('try', 0.5).close();
@@ -34,7 +37,7 @@ export class ProcessorShare {
   readonly #folder: string;
 
   constructor(name: string, share: number) {
-    // The second fits where there is no first: the folder is then another.
+    // Try the cgroup v1 layout first, then v2, which uses a different directory.
     const folder = LAYOUTS.reduce<string | undefined>(
       (made, layout) => made ?? make(layout, `rc${process.pid}-${name}`, share),
       undefined,
@@ -47,7 +50,7 @@ export class ProcessorShare {
     writeFileSync(join(this.#folder, 'cgroup.procs'), `${pid}`);
   }
 
-  /** Once its processes have ended. */
+  /** Removes the cgroup. Call it after its processes have exited. */
   close(): void {
     rmdirSync(this.#folder);
   }

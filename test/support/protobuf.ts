@@ -1,4 +1,7 @@
-/** Protobuf written by hand: what no encoder of ours would write. */
+/**
+ * Low-level protobuf encoding helpers, for building messages that Rollcall's own encoders would
+ * never produce.
+ */
 
 export function varint(value: number | bigint): Buffer {
   const bytes: number[] = [];
@@ -8,7 +11,7 @@ export function varint(value: number | bigint): Buffer {
   }
 }
 
-/** A field that holds a text, bytes or a message. */
+/** Encodes a length-delimited field: a string, bytes or a nested message. */
 export function bytesField(number: number, value: Buffer): Buffer {
   return Buffer.concat([varint((number << 3) | 2), varint(value.length), value]);
 }

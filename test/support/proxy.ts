@@ -1,17 +1,17 @@
 /**
- * A TCP proxy that breaks connections on purpose: refuses, closes, goes silent, delays, flips a byte,
- * cuts in the middle. Chance comes from a seed, so that a failure can be repeated.
+ * Fault-injecting TCP proxy. It can refuse, close, blackhole or delay connections, flip bits, and
+ * cut a stream in the middle. Its randomness is seeded, so failures are reproducible.
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 
 export interface ProxyOptions {
-  /** HOST:PORT behind the proxy. */
+  /** The HOST:PORT that the proxy forwards to. */
   readonly target: string;
   readonly seed?: number;
 }
 
-/** What happens to the bytes of one direction of one connection. */
+/** The faults to inject into one direction of one connection. */
 interface Damage {
   /** Flip a bit of the byte at this offset. */
   flipAt: number | undefined;
@@ -43,7 +43,7 @@ export class LinkProxy {
   readonly #links = new Set<Link>();
   readonly #next: Record<Direction, Damage> = { toTarget: noDamage(), toClient: noDamage() };
   #isRefusing = false;
-  /** Of whose connections nothing passes, told by the port at the client's end. */
+  /** Selects the blackholed connections by the client's source port. */
   #isSilent: (clientPort: number) => boolean = nobody;
   #delayMs: readonly [number, number] = [0, 0];
   #flipWithin = 0;
@@ -73,7 +73,10 @@ export class LinkProxy {
     return this.#links.size;
   }
 
-  /** Ends every connection; new ones are accepted. `reset`: without a word, as a dying machine does. */
+  /**
+   * Closes every connection; new ones are still accepted. With `reset`, sends a TCP RST instead of
+   * a FIN.
+   */
   closeConnections(how: 'end' | 'reset' = 'end'): void {
     for (const { client, target } of this.#links) {
       for (const socket of [client, target]) {
@@ -83,21 +86,21 @@ export class LinkProxy {
     }
   }
 
-  /** New connections are closed at once until `heal`. */
+  /** Resets new connections immediately until `heal` is called. */
   refuse(): void {
     this.#isRefusing = true;
   }
 
   /**
-   * Nothing passes any more, in either direction, and no connection is closed, until `heal`. `whose`: only
-   * of those connections, told by the port at the client's end.
+   * Stops forwarding in both directions without closing connections, until `heal` is called.
+   * `matches` limits this to certain connections, by the client's source port.
    */
   blackhole(whose: (clientPort: number) => boolean = everybody): void {
     this.#isSilent = whose;
     for (const link of this.#links) this.#holdIfSilent(link);
   }
 
-  /** Every piece that passes from now on waits between the two, drawn from the seed. Order is kept. */
+  /** Delays every chunk by a seeded random time between `minMs` and `maxMs`. Order is preserved. */
   delay(minMs: number, maxMs = minMs): void {
     this.#delayMs = [minMs, maxMs];
   }
@@ -107,7 +110,7 @@ export class LinkProxy {
     this.#next[direction].flipAt = offset;
   }
 
-  /** Flips a bit within each so many bytes of every connection made from now on, in both directions. */
+  /** Flips one random bit about every `bytes` bytes, in both directions of all new connections. */
   flipWithinEvery(bytes: number): void {
     this.#flipWithin = bytes;
   }
@@ -117,7 +120,7 @@ export class LinkProxy {
     this.#next[direction].cutAt = offset;
   }
 
-  /** Everything passes again; what was held back comes first. */
+  /** Removes all faults. Data that was held back is forwarded first. */
   heal(): void {
     this.#isRefusing = false;
     this.#isSilent = nobody;
@@ -180,7 +183,7 @@ export class LinkProxy {
       const waited = this.#isDelaying() ? this.#wait() : undefined;
       tail = Promise.all([tail, waited]).then(work);
     };
-    // A broken connection is what this class is for.
+    // Ignore socket errors, because this proxy breaks connections on purpose.
     ends.from.on('error', () => {});
     ends.from.on('data', (piece: Buffer) => inOrder(() => this.#pass(pipe, piece)));
     ends.from.once('end', () => inOrder(() => void ends.to.end()));
@@ -190,7 +193,9 @@ export class LinkProxy {
     return from + Math.floor(this.#random() * this.#flipWithin);
   }
 
-  /** Nothing, when the offset lies outside. */
+  /**
+   * Flips a random bit of the byte at `offset`. Does nothing if the offset is outside the chunk.
+   */
   #flip(piece: Buffer, offset: number): void {
     if (offset < 0 || offset >= piece.length) return;
     piece[offset]! ^= 1 << Math.floor(this.#random() * 8);
@@ -225,7 +230,7 @@ export class LinkProxy {
 
   #holdUntilDrained(pipe: Pipe): void {
     pipe.from.pause();
-    // Pieces read before the pause still come; one look at the end of the jam is enough.
+    // Chunks read before the pause may still arrive, but one 'drain' listener is enough.
     if (pipe.to.listenerCount('drain') > 0) return;
     pipe.to.once('drain', () => {
       if (!this.#isSilent(pipe.clientPort)) pipe.from.resume();
@@ -237,7 +242,7 @@ function noDamage(): Damage {
   return { flipAt: undefined, cutAt: undefined };
 }
 
-/** Mulberry32: small, and the same everywhere. */
+/** Creates a small, portable seeded generator (Mulberry32) of numbers in [0, 1). */
 export function randomFrom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

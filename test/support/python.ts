@@ -1,6 +1,6 @@
 /**
- * A Python with grpcio and its code generator, where there is one: the language stands for all that have
- * gRPC and no SDK of ours.
+ * Runs Python gRPC clients, if a Python with grpcio and its code generator is installed. Python
+ * represents all languages that have gRPC but no Rollcall SDK.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -20,7 +20,7 @@ export function findPython(): string | undefined {
   return PYTHONS.find(hasGrpc);
 }
 
-/** Its programs, run against one member. */
+/** Generates the Python stubs and runs client programs against a member. */
 export class Python {
   readonly #python: string;
   readonly #generated = mkdtempSync(join(tmpdir(), 'rollcall-python-'));
@@ -71,7 +71,7 @@ export class PythonProgram {
     child.once('close', () => this.#wake?.());
   }
 
-  /** The first line, printed or to come, that fits. */
+  /** Waits for the first output line that matches, including lines that were already printed. */
   async until(fits: (line: Line) => boolean): Promise<Line> {
     const deadline = performance.now() + PATIENCE_MS;
     for (;;) {

@@ -1,4 +1,4 @@
-/** HTTP/2 by hand, for saying what no library would: frames as bytes on a socket, right or wrong as the caller likes. */
+/** A raw HTTP/2 client for sending frames, valid or malformed, that no library would send. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -40,7 +40,7 @@ export function frameBytes({ type, flags = 0, stream = 0, payload }: RawFrame): 
   return Buffer.concat([head, body]);
 }
 
-/** Literal fields without indexing: the plainest HPACK there is. */
+/** Encodes headers in the simplest HPACK form: literal fields without indexing. */
 export function headerBlock(fields: Readonly<Record<string, string>>): Buffer {
   const text = (value: string) => Buffer.concat([length(value.length), Buffer.from(value)]);
   const parts = Object.entries(fields).flatMap(([name, value]) => [
@@ -51,7 +51,7 @@ export function headerBlock(fields: Readonly<Record<string, string>>): Buffer {
   return Buffer.concat(parts);
 }
 
-/** An integer with a prefix of seven bits (RFC 7541 5.1). */
+/** Encodes an HPACK integer with a 7-bit prefix (RFC 7541 section 5.1). */
 function length(value: number): Buffer {
   if (value < 127) return Buffer.from([value]);
   const bytes = [127];
@@ -73,11 +73,17 @@ export const GRPC_HEADERS = {
 export interface RawConnection {
   readonly socket: Socket;
   readonly isClosed: boolean;
-  /** Waits while the other side takes no more; false when it has closed. */
+  /**
+   * Sends bytes, waiting while there is backpressure. Returns false if the peer has closed the
+   * connection or does not read.
+   */
   send(bytes: Buffer): Promise<boolean>;
 }
 
-/** Connected, preface and settings sent; nothing of what comes back is looked at. */
+/**
+ * Connects and sends the connection preface and SETTINGS. Everything that the server sends is
+ * discarded.
+ */
 export async function openRaw(address: string): Promise<RawConnection> {
   const colon = address.lastIndexOf(':');
   const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon));
@@ -95,7 +101,7 @@ export async function openRaw(address: string): Promise<RawConnection> {
   };
 }
 
-/** How long the other side may take nothing before that is its answer. */
+/** How long to wait for the peer to read before concluding that it has stopped reading. */
 const PATIENCE_MS = 2_000;
 
 async function sendAll(socket: Socket, bytes: Buffer): Promise<boolean> {

@@ -1,4 +1,7 @@
-/** The link between members by hand: says to a member's peer port what no member would, and tells how it ends. */
+/**
+ * A raw peer link for tests: sends frames to a member's peer port that no real member would send,
+ * and reports how the connection ends.
+ */
 import { connect, type Socket } from 'node:net';
 import { encodeHello, PEER_PROTOCOL_VERSION } from '../../src/codec/peer.js';
 import type { PeerHello, PeerMessage } from '../../src/model/peer-messages.js';
@@ -12,17 +15,20 @@ import {
 } from '../../src/transport/link/frame.js';
 import { encodePayloads } from '../../src/transport/transport.js';
 
-/** What it says when the connection goes without a word. */
+/** The close reason reported if the connection closes without an `end` frame. */
 export const WORDLESS: EndWord = { reason: '', isRefused: false };
 
 export class RawLink {
   readonly kinds: FrameKind[] = [];
-  /** Why the other side ended it, once it has. */
+  /** The reason why the peer closed the link. Undefined while it is open. */
   end: EndWord | undefined;
   readonly ended: Promise<EndWord>;
   readonly #socket: Socket;
 
-  /** `address`: HOST:PORT, or a connection that came in. `answers`: pings, as a living member does. */
+  /**
+   * `address` is a HOST:PORT to dial, or an accepted socket. If `repliesToPings` is true, pings are
+   * answered as a live member would.
+   */
   constructor(address: string | Socket, answers = true) {
     const [host, port] = typeof address === 'string' ? address.split(':') : [];
     const socket = typeof address === 'string' ? connect(Number(port), host) : address;

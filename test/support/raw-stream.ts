@@ -1,4 +1,4 @@
-/** A server stream over plain gRPC whose reader can stop reading, as no well-behaved client does. */
+/** A plain gRPC server stream that can stop reading, to simulate a slow client. */
 import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
 import type { Messages } from '../../src/gen/index.js';
@@ -7,13 +7,13 @@ import { codec } from '../../src/rpc/definitions.js';
 type Name = keyof Messages & string;
 
 export interface StreamCall<Asked extends Name, Answer extends Name> {
-  /** As in "/rollcall.v1.Tree/Watch". */
+  /** The method path, such as "/rollcall.v1.Tree/Watch". */
   readonly path: string;
   readonly request: Asked;
   readonly response: Answer;
 }
 
-/** A connection that nobody else uses; closed with the test. */
+/** Opens a dedicated connection, which is closed when the test ends. */
 export function connectRaw(address: string): Client {
   const client = new Client(address, credentials.createInsecure(), {
     'grpc.use_local_subchannel_pool': 1,
@@ -26,7 +26,9 @@ export class RawStream<Asked extends Name, Answer extends Name> {
   readonly #stream: ClientReadableStream<Messages[Answer]>;
   #failure: Error | undefined;
 
-  /** On a connection of its own, unless one is given. */
+  /**
+   * Starts the call on the given client, or on a dedicated connection if `target` is an address.
+   */
   constructor(at: string | Client, call: StreamCall<Asked, Answer>, message: object) {
     const client = typeof at === 'string' ? connectRaw(at) : at;
     const answer = codec(call.response);
@@ -46,14 +48,20 @@ export class RawStream<Asked extends Name, Answer extends Name> {
     return this.#failure;
   }
 
-  /** Every message from now on; what came while stopped comes first. */
+  /**
+   * Passes every message to `onMessage`, starting with those that arrived while the stream was
+   * paused.
+   */
   read(take: (message: Messages[Answer]) => void): void {
     this.#stream.removeAllListeners('data');
     this.#stream.on('data', take);
     this.#stream.resume();
   }
 
-  /** Takes nothing any more: what comes waits here, then in the network, then at the member. */
+  /**
+   * Stops reading. Messages then queue up in this client, then in the network, and finally on the
+   * member.
+   */
   stop(): void {
     this.#stream.pause();
   }

@@ -1,7 +1,8 @@
 /**
- * What members show to Prometheus, sample by sample, given to the rules of cluster/prometheus as if a quarter of a minute lay
- * between two. So half an hour takes no longer than what happens in it, and the rules are those of production to the letter.
- * What passes within a quarter of a minute is in one sample at most, as it would be there.
+ * Records the members' metrics sample by sample and evaluates the rules in cluster/prometheus with
+ * promtool, as if the samples were 15 s apart. This tests the unmodified production rules over half
+ * an hour of simulated time without waiting. A condition that lasts less than 15 s appears in at
+ * most one sample, as it would in production.
  */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,9 +18,10 @@ import type { Target } from './monitoring.js';
 const RULES = fileURLToPath(
   new URL('../../cluster/prometheus/rollcall.rules.yaml', import.meta.url),
 );
-/** Metrics that the rules look at. */
+/** The metrics that the alerting rules use. */
 const NAMES = new Set(readFileSync(RULES, 'utf8').match(/\brollcall_\w+/g));
-// The slowest write of the last minute or two, by the clock of the member: it would last for an hour of samples.
+// Exclude this gauge: it covers the last one or two minutes of real time, which would span an hour
+// of simulated samples.
 NAMES.delete('rollcall_log_fsync_max_seconds');
 const SAMPLE_SECONDS = 15;
 const SAMPLES_A_MINUTE = 60 / SAMPLE_SECONDS;
@@ -34,7 +36,9 @@ export class Recording {
   readonly #targets: readonly Target[];
   readonly #series = new Map<string, string[]>();
   #length = 0;
-  /** Since when something is amiss in each look; undefined: all was well in the last one. */
+  /**
+   * Since when every scrape has shown a degraded cluster. Undefined if the last scrape was healthy.
+   */
   #amissSinceMs: number | undefined;
 
   constructor(targets: readonly Target[]) {
@@ -54,7 +58,7 @@ export class Recording {
     for (const series of new Set([...this.#series.keys(), ...shown.keys()])) {
       const values = this.#series.get(series) ?? Array(this.#length).fill('_');
       this.#series.set(series, values);
-      // As Prometheus does when a series ends.
+      // Insert a staleness marker, as Prometheus does when a series disappears.
       const gone = values.length === 0 || ['_', 'stale'].includes(values.at(-1)!) ? '_' : 'stale';
       values.push(shown.get(series) ?? gone);
     }
@@ -80,11 +84,11 @@ export class Recording {
     return new Map((await Promise.all(scrapes)).flat());
   }
 
-  /** Which alarms have fired so far, as "cluster: alarm", the watchdog left out. */
+  /** Returns the alerts that have fired so far, as "cluster: alert", excluding the watchdog. */
   fired(): string[] {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-recording-'));
     const firing = `ALERTS{alertstate="firing", severity!="watchdog"}[${this.#length}m]`;
-    // What it finds is told where nothing was expected.
+    // The test expects no samples, so promtool prints any firing alerts as a mismatch.
     const question = {
       eval_time: `${this.#length * SAMPLE_SECONDS}s`,
       expr: `count by (cluster, alertname) (count_over_time(${firing}))`,
@@ -113,7 +117,10 @@ export class Recording {
   }
 }
 
-/** Somebody does not answer, is missing, or has not been told the newest: so it is for a moment whenever a member stops. */
+/**
+ * Returns whether a member is down, the failure tolerance is zero, or a caller is out of date. That
+ * is briefly the case whenever a member stops.
+ */
 function isAmiss(shown: ReadonlyMap<string, string>): boolean {
   return [...shown].some(([series, value]) => {
     if (/^(up|rollcall_failure_tolerance)\{/.test(series)) return Number(value) < 1;
@@ -121,7 +128,7 @@ function isAmiss(shown: ReadonlyMap<string, string>): boolean {
   });
 }
 
-/** Each series that the rules name, and its value. */
+/** Scrapes one member and returns the value of each series that the rules use. */
 async function scrape(
   instance: string,
   cluster: string,

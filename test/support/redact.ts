@@ -1,4 +1,4 @@
-/** Makes command output fit for a snapshot by replacing the parts that differ between runs. */
+/** Prepares command output for a snapshot by replacing the parts that differ between runs. */
 import { tmpdir } from 'node:os';
 
 const VARIABLE_PARTS: readonly (readonly [pattern: RegExp, placeholder: string])[] = [

@@ -1,6 +1,7 @@
 /**
- * One client of a rig: a real SDK client behind a door of its own, that works on a few contended nodes at a
- * steady rate, one call after the other and now and then several at once. All that it is shown is recorded.
+ * One client of a fault injection test: a real SDK client behind its own proxy that operates on a
+ * few contended nodes at a steady rate, mostly sequentially and sometimes in bursts. Every result
+ * and event is recorded for the checkers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -28,17 +29,20 @@ export interface RigClientOptions {
   readonly name: string;
   readonly room: Room;
   readonly random: () => number;
-  /** Between the beginnings of two steps. */
+  /** Average time between the starts of two steps. */
   readonly intervalMs: number;
   readonly timeoutMs: number;
-  /** Of its sessions; not what the SDK takes for those that it opens for itself. */
+  /**
+   * Timeouts to choose from for the client's explicit sessions. They differ from those of the
+   * sessions that the SDK opens implicitly.
+   */
   readonly sessionTimeoutsMs: readonly number[];
 }
 
 const GRACE_MS = 2_000;
 const LOCK_WAIT_MS = 2_000;
 
-/** A logger that passes on the `event` of each line. */
+/** Returns a logger that calls `onEvent` with the `event` field of each log line. */
 function listener(onEvent: (event: unknown) => void): ClientOptions['logger'] {
   const log = (fields: object) => onEvent('event' in fields ? fields.event : undefined);
   return { debug: log, info: log, warn: log, error: log };
@@ -46,7 +50,7 @@ function listener(onEvent: (event: unknown) => void): ClientOptions['logger'] {
 
 export class RigClient {
   readonly name: string;
-  /** What no client should ever be shown. */
+  /** Unexpected errors, which no client should ever get. */
   readonly problems: string[] = [];
   readonly #options: RigClientOptions;
   readonly #client: Client;
@@ -94,7 +98,10 @@ export class RigClient {
     return this.#sessions.ids;
   }
 
-  /** Resolves when every call has its answer and its sessions were asked to end. The network must be whole. */
+  /**
+   * Stops the workload. Resolves once every call has completed and all sessions were asked to
+   * close. The network must be healed first.
+   */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#settled();
@@ -107,7 +114,10 @@ export class RigClient {
     await this.#client.close();
   }
 
-  /** Vanishes without a word; its door stays shut. Resolves when nothing of it is left here. */
+  /**
+   * Simulates a client crash: its connections are blackholed permanently. Resolves once its local
+   * resources are released.
+   */
   async die(): Promise<void> {
     const { rig, room } = this.#options;
     rig.note('client dies', this.name);
@@ -132,7 +142,7 @@ export class RigClient {
     return recorded;
   }
 
-  // ---- What it does ----
+  // ---- Workload ----
 
   async #run(): Promise<void> {
     const { intervalMs, random } = this.#options;
@@ -174,7 +184,7 @@ export class RigClient {
     if (this.#options.random() < 0.8) await this.#alone(() => this.#undo(tree, seen));
   }
 
-  /** What was created goes again, so that lists stay short. */
+  /** Deletes the node that was just created, so that listings stay short. */
   async #undo(tree: RecordedTree, seen: Seen): Promise<void> {
     if (seen.type !== 'outcome' || seen.outcome.type !== 'created') return;
     await tree.delete(this.#deleteOf(seen.outcome.path));
@@ -204,7 +214,7 @@ export class RigClient {
     try {
       this.#watches.push(tree.watch(path, { scope, from }));
     } catch (error) {
-      // A session that was lost a moment ago watches nothing.
+      // A session that was just lost rejects new watches.
       if (!isRollcallError(error)) throw error;
     }
   }
@@ -244,7 +254,10 @@ export class RigClient {
       .catch(() => undefined);
   }
 
-  /** Short, and with a use of the token at a register that turns old ones away. */
+  /**
+   * Holds the lock briefly and uses its fencing token on a simulated resource that rejects stale
+   * tokens.
+   */
   async #lock(): Promise<void> {
     if (this.#isLocking) return;
     this.#isLocking = true;
@@ -270,7 +283,7 @@ export class RigClient {
     await held.release().catch(() => undefined);
   }
 
-  // ---- Bodies ----
+  // ---- Operation builders ----
 
   #setOf(path: string): TreeOperation & { kind: 'set' } {
     return { kind: 'set', path, data: this.#unique(), version: ANY_VERSION };
@@ -284,7 +297,7 @@ export class RigClient {
     return { kind: 'create', path, data: this.#unique(), nodeKind, sequential, ttlMs: 0, acl: [] };
   }
 
-  /** No two writes of a run have the same content. */
+  /** Returns data that is unique within the run, so that checkers can tell all writes apart. */
   #unique(): Buffer {
     return Buffer.from(`${this.name}.${++this.#written}`);
   }
@@ -301,7 +314,10 @@ export class RigClient {
     return from[Math.floor(this.#options.random() * from.length)]!;
   }
 
-  /** Writes that are not unique: a checker can try the orders of a few only. */
+  /**
+   * Limits the concurrency of writes that carry no unique data, because the checker can try only a
+   * few orderings.
+   */
   #alone<T>(act: () => Promise<T>): Promise<T> {
     return this.#options.room.oneOfFew(act);
   }

@@ -1,7 +1,8 @@
 /**
- * The network of a rig: every connection between two members, and between a client and a member, passes a
- * proxy here and obeys the rules of its two directions. Each ordered pair of names has one rule, which holds for
- * connections that are open too. Chance comes from one seed.
+ * The simulated network of a fault injection test. Every connection between two members, or between
+ * a client and a member, goes through a proxy that applies the rules of its two directions. Each
+ * ordered pair of names has one effective rule, which also affects open connections. All randomness
+ * comes from one seed.
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
@@ -9,12 +10,15 @@ import { randomFrom } from './proxy.js';
 import { type Direction, LinkPipe, type LinkRule } from './rig-pipe.js';
 
 export interface ListenOptions {
-  /** HOST:PORT behind the proxy. */
+  /** The HOST:PORT that the proxy forwards to. */
   readonly target: string;
   readonly to: string;
-  /** By default any free port of 127.0.0.1. */
+  /** The proxy's listen address. Defaults to any free port of 127.0.0.1. */
   readonly listen?: { readonly host: string; readonly port: number };
-  /** Who is at the other end, told by its port; undefined: nobody that is known, and it is turned away. */
+  /**
+   * Returns the name of the peer that connects from a source port. If it returns undefined, the
+   * connection is reset.
+   */
   readonly whoseIs: (port: number) => string | undefined;
 }
 
@@ -25,7 +29,7 @@ interface Connection {
   readonly pipes: readonly [LinkPipe, LinkPipe];
 }
 
-/** From, to. */
+/** A direction of traffic, as the names [from, to]. */
 export type Pair = readonly [string, string];
 
 interface Imposed {
@@ -39,14 +43,14 @@ export class RigLinks {
   readonly #connections = new Set<Connection>();
   readonly #directions = new Map<string, Direction>();
   readonly #imposed = new Set<Imposed>();
-  /** Told when a connection of that name begins to end. */
+  /** Callbacks by peer name, called when a connection opened by that peer starts to close. */
   readonly onEnd = new Map<string, () => void>();
 
   constructor(seed: number) {
     this.#random = randomFrom(seed);
   }
 
-  /** HOST:PORT to connect to instead of the target. */
+  /** Starts a proxy and returns the HOST:PORT to connect to instead of the target. */
   async listen(options: ListenOptions): Promise<string> {
     const server = createServer({ noDelay: true, allowHalfOpen: true });
     server.on('connection', (socket) => this.#accept(socket, options));
@@ -58,7 +62,7 @@ export class RigLinks {
     return place;
   }
 
-  /** Connections that are open stay. */
+  /** Stops accepting connections at a proxy address. Open connections are not affected. */
   stopListening(place: string): void {
     this.#servers.get(place)?.close();
     this.#servers.delete(place);
@@ -68,7 +72,10 @@ export class RigLinks {
     return this.#connections.size;
   }
 
-  /** On the given directions until the answer is called. Rules on one direction add up; the latest wins. */
+  /**
+   * Applies a rule to the given directions and returns a function that removes it. Rules on the
+   * same direction are merged, and the latest wins on conflicts.
+   */
   impose(directions: readonly Pair[], rule: LinkRule): () => void {
     const imposed = { keys: new Set(directions.map(keyOf)), rule };
     this.#imposed.add(imposed);
@@ -79,13 +86,13 @@ export class RigLinks {
     };
   }
 
-  /** Everything passes again; what was held back comes first. */
+  /** Removes all rules. Data that was held back is delivered first. */
   clear(): void {
     this.#imposed.clear();
     this.#apply();
   }
 
-  /** Ends the connections between two names, whoever began them, without a word. */
+  /** Resets all connections between two names, in either direction. Returns how many there were. */
   cut(a: string, b: string): number {
     const between = [...this.#connections].filter(
       ({ from, to }) => (from === a && to === b) || (from === b && to === a),

@@ -1,7 +1,7 @@
 /**
- * Does harm to a rig by chance: every few seconds one more fault, each drawn from the seed and undone by itself,
- * several at a time. One member is never killed, so that what it holds after hours can be compared with what it
- * held after minutes; everything else happens to it too.
+ * Nemesis, as in Jepsen: injects a random fault every few seconds, chosen from the seed. Faults can
+ * overlap, and each reverts itself. One member is never killed, so that its resource usage after
+ * hours can be compared with that after minutes; all other faults affect it too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Rig } from './rig.js';
@@ -11,13 +11,16 @@ import { syncsMayBeHarmed, withFailingSync, withSlowSyncs } from './rig-syncs.js
 export interface NemesisOptions {
   readonly rig: Rig;
   readonly run: RigRun;
-  /** Between the beginnings of two faults. */
+  /** Range of the time between the starts of two faults. */
   readonly pauseMs: readonly [number, number];
 }
 
 type Act = (nemesis: Nemesis) => Promise<unknown>;
 
-/** A fault that takes too long to pass would keep the run from its end. */
+/**
+ * Maximum number of concurrent faults, so that slow faults cannot pile up and keep the run from
+ * finishing.
+ */
 const FAULTS_AT_ONCE_MAX = 3;
 const FLAP_MS = 200;
 
@@ -51,7 +54,7 @@ export class Nemesis {
   readonly counts = new Map<string, number>();
   readonly problems: string[] = [];
   readonly #rig: Rig;
-  /** Somebody's process is being handled: nobody else touches it meanwhile. */
+  /** Members whose process a fault is acting on. Other faults leave them alone meanwhile. */
   readonly #held = new Set<string>();
   readonly #open = new Set<Promise<void>>();
   #isStopping = false;
@@ -66,7 +69,10 @@ export class Nemesis {
     this.#loop = this.#run();
   }
 
-  /** Resolves when everything is undone and every member has been started. */
+  /**
+   * Stops injecting faults. Resolves once all faults are reverted and every member has been started
+   * again.
+   */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#loop;
@@ -74,7 +80,7 @@ export class Nemesis {
     this.#rig.heal();
   }
 
-  // ---- Whom it may hit ----
+  // ---- Target selection ----
 
   async leader(): Promise<string> {
     return this.#rig.untilLeader(2_000).catch(() => this.anyRunning());
@@ -92,7 +98,7 @@ export class Nemesis {
     return this.#rig.names.slice(0, -1);
   }
 
-  // ---- Processes ----
+  // ---- Process faults ----
 
   killOne(name: string): Promise<void> {
     const mortal = this.#mortals.includes(name) ? name : this.anyMortal();
@@ -136,7 +142,7 @@ export class Nemesis {
     });
   }
 
-  // ---- Networks ----
+  // ---- Network faults ----
 
   isolate(name: string): Promise<void> {
     const undo = this.#rig.isolate(name, this.#chance(0.5) ? 'silent' : 'reset');
@@ -190,7 +196,7 @@ export class Nemesis {
     }
   }
 
-  // ---- Clients ----
+  // ---- Client faults ----
 
   cutClient(): Promise<void> {
     const { rig, run } = this.options;
@@ -200,7 +206,7 @@ export class Nemesis {
     return this.#undoLater(undo, [500, 8_000]);
   }
 
-  // ---- Disks ----
+  // ---- Disk faults ----
 
   slowDisk(): Promise<void> {
     const name = this.anyRunning();
@@ -213,7 +219,9 @@ export class Nemesis {
     });
   }
 
-  /** The member has to end by itself, and comes back from what its disk holds. */
+  /**
+   * Makes a member's fsync fail. The member must exit by itself, and then recover from its disk.
+   */
   failDisk(): Promise<void> {
     const name = this.anyMortal();
     return this.#handling(name, async () => {
@@ -224,7 +232,7 @@ export class Nemesis {
       const isOver = await Promise.race([ended, sleep(8_000).then(() => false)]);
       await undo();
       if (!isOver) {
-        // Nothing was written meanwhile, so nothing failed.
+        // The member wrote nothing in that time, so no fsync failed. Kill it instead.
         await this.#rig.kill(name);
       }
       this.#rig.begin(name);
@@ -232,7 +240,7 @@ export class Nemesis {
     });
   }
 
-  // ---- How ----
+  // ---- Scheduling ----
 
   async #run(): Promise<void> {
     const kinds = Object.keys(FAULTS);
@@ -266,7 +274,9 @@ export class Nemesis {
     undo();
   }
 
-  /** Shorter when the run is to end. */
+  /**
+   * Sleeps for a random time in the range. Long sleeps are cut short when the nemesis is stopping.
+   */
   async #lasting(minMs: number, maxMs: number): Promise<void> {
     const untilMs = performance.now() + minMs + this.#rig.random() * (maxMs - minMs);
     while (performance.now() < untilMs && !(this.#isStopping && minMs > FLAP_MS)) {

@@ -1,29 +1,34 @@
 /**
- * One direction of one connection through a rig: pieces wait in a queue until their time has come and the rule
- * of their direction lets them pass. The end of the connection waits in the same queue: what is held back does
- * not tell that the other side has gone.
+ * One direction of one proxied connection. Chunks are queued until their delay has elapsed and the
+ * direction's rule lets them pass. The close of the connection goes through the same queue, so a
+ * blackholed link does not reveal that the peer is gone.
  */
 import type { Socket } from 'node:net';
 
-/** What happens to the bytes from one name to another. Unset: nothing. */
+/** The faults applied to traffic in one direction. Unset fields have no effect. */
 export interface LinkRule {
-  /** Nothing passes, not even the news that a connection was closed. */
+  /** Holds back everything, including the close of a connection. */
   readonly isHeld?: boolean;
-  /** Connections that begin in this direction are reset at once. */
+  /** Resets new connections in this direction immediately. */
   readonly isRefused?: boolean;
-  /** Each piece waits so long, drawn between the two; order is kept. */
+  /** Delays each chunk by a random time in this range. Order is preserved. */
   readonly delayMs?: readonly [number, number];
   readonly bytesPerSecond?: number;
-  /** Share of pieces that come as late as TCP makes a packet that was lost. */
+  /**
+   * Fraction of chunks that are delayed by a TCP retransmission timeout, to simulate packet loss.
+   */
   readonly loss?: number;
-  /** The connection that carries this byte, counted from when the rule was set, ends in front of it. */
+  /**
+   * Closes the connection that carries this byte, counted from when the rule was set, in the middle
+   * of its data.
+   */
   readonly cutAtByte?: number;
 }
 
-/** Shared by all connections between two names. */
+/** The state of one direction, shared by all connections between two names. */
 export interface Direction {
   rule: LinkRule;
-  /** Passed since the rule was set. */
+  /** Bytes forwarded since the rule was set. */
   bytes: number;
 }
 
@@ -36,13 +41,13 @@ export interface PipeOptions {
 
 interface Piece {
   readonly dueMs: number;
-  /** Not bytes: its side has ended, or is gone. */
+  /** The data, or a marker that the source has half-closed (`end`) or closed (`close`). */
   readonly what: Buffer | 'end' | 'close';
 }
 
-/** What a lost packet costs: Linux's lowest time of retransmission. */
+/** The delay caused by a lost packet: Linux's minimum retransmission timeout. */
 const RETRANSMISSION_MS = 200;
-/** Like the buffers of a network: past this the sender has to wait. */
+/** Simulates network buffers: beyond this many queued bytes, the source is paused. */
 const QUEUED_BYTES_MAX = 256 * 1024;
 
 export class LinkPipe {
@@ -66,7 +71,7 @@ export class LinkPipe {
     this.#queue.length = 0;
   }
 
-  /** Passes on what may pass now. */
+  /** Forwards all chunks that are due and not held back. */
   pump(): void {
     clearTimeout(this.#timer);
     const { direction, sink } = this.#options;

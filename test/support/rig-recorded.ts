@@ -1,7 +1,7 @@
 /**
- * The calls of one SDK client, or of one of its sessions, written down as they begin and as they end. Asks for
- * what is asked of it and nothing else; what the SDK does not tell (sequence numbers, revisions of refusals and
- * of reads of one node) is recorded as not known.
+ * Wraps one SDK client, or one of its sessions, and records the start and end of each call for the
+ * checkers. It makes no extra requests. Values that the SDK does not expose (sequence numbers, and
+ * the revisions of rejections and single-node reads) are recorded as unknown.
  */
 import {
   type Consistency,
@@ -28,7 +28,10 @@ import type { Query } from '../../src/server/query.js';
 import type { Asked, Seen } from '../sim/checkers/history.js';
 import type { ClientRecorder } from '../sim/checkers/recorder.js';
 
-/** Decided when applied: whoever is told has been told of a state of the tree. */
+/**
+ * Error codes that are decided when a write is applied, and so reveal a state of the tree to the
+ * client.
+ */
 const OUTCOMES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_NODE',
   'NODE_EXISTS',
@@ -43,12 +46,14 @@ const PAGE = 1_000;
 export interface RecordedOptions {
   readonly tree: Tree;
   readonly recorder: ClientRecorder;
-  /** 0: the client itself. */
+  /** The session ID, or 0 for the client itself. */
   readonly session: number;
   readonly timeoutMs: number;
-  /** Its process may be stopped for so long meanwhile, and nobody there be told. */
+  /**
+   * How long the client's process may be paused during a call. It is added to the recorded timeout.
+   */
   readonly standsStillMs?: number;
-  /** Before an event is written down that tells of a session's expiry. */
+  /** Called before an event that reports a session's expiry is recorded. */
   readonly beforeExpiry?: () => void;
 }
 
@@ -124,7 +129,10 @@ export class RecordedTree {
     });
   }
 
-  /** Resolves with whatever came of it; rejects with nothing that the SDK promises. */
+  /**
+   * Runs and records a call. A RollcallError is recorded as the result; only unexpected errors
+   * reject.
+   */
   async #record(
     asked: Asked,
     call: (terms: { readonly timeoutMs: number }) => Promise<Seen>,
@@ -138,13 +146,16 @@ export class RecordedTree {
     return seen;
   }
 
-  /** Told at once, so that the order among answers and events is the application's. */
+  /**
+   * Starts a watch and records its events synchronously, so that responses and events are in the
+   * order that an application would see.
+   */
   watch(path: string, options: Pick<WatchOptions, 'scope' | 'from'>): Disposable {
     const { scope = 'node', from = 'snapshot' } = options;
     const watch = this.#tree.watch(path, options);
     const record = this.recorder.watch({ session: this.session, path, scope, start: from });
     const resume = () => {
-      // One that has seen nothing of what happens from now on begins again.
+      // A watch from "now" that has no revision yet starts over instead of resuming.
       if (watch.revision > 0 || from === 'snapshot') record.resumed(watch.revision);
     };
     this.#resumes.add(resume);
@@ -163,7 +174,7 @@ export class RecordedTree {
     );
   }
 
-  /** The connection is left: every watch begins anew at another member. */
+  /** Records that the connection was lost, so that every watch resumes on another member. */
   left(): void {
     for (const resume of this.#resumes) resume();
   }
@@ -173,7 +184,10 @@ function isExpiry(event: WatchEvent): boolean {
   return event.type === 'change' && event.changes.some(({ cause }) => cause === 'expiry');
 }
 
-/** The SDK keeps neither the place within the revision nor the access list; a whole tree's watch sees all places. */
+/**
+ * Converts a watch event to a batch. The SDK exposes neither the ordinal within the revision nor
+ * the ACL; the ordinals are exact only for a watch of the whole tree.
+ */
 export function batchOf(event: WatchEvent & { type: 'change' }): EventBatch {
   const revision = asRevision(event.revision);
   const events = event.changes.map(({ type, path, node, cause }, ordinal): TreeEvent => {
@@ -225,7 +239,7 @@ function stepOf(step: Step): Transacted['results'][number] {
 
 const versionOf = (version: number) => (version === ANY_VERSION ? undefined : version);
 
-/** All nodes of the tree as one member has applied them, once nothing changes any more. */
+/** Reads all nodes of the tree from one member. Call it only after writes have stopped. */
 export async function readAll(
   tree: Tree,
   consistency: Consistency,

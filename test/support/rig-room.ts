@@ -1,6 +1,7 @@
 /**
- * What the clients of one run quarrel over: about ten nodes in a few folders, a line of ephemeral nodes, a lock,
- * a service. Keeps the history within what checkers can judge: few writes that are not unique at a time.
+ * The resources that the clients of one run contend for: about ten nodes under a few parents, a
+ * parent for ephemeral nodes, a lock and a service. It limits concurrent writes without unique
+ * data, so that the history stays tractable for the checkers.
  */
 import type { RecordedTree } from './rig-recorded.js';
 
@@ -10,12 +11,12 @@ export class Room {
   readonly root: string;
   readonly folders: readonly string[];
   readonly keys: readonly string[];
-  /** A folder for ephemeral and sequential nodes. */
+  /** The parent of the ephemeral and sequential nodes. */
   readonly line: string;
   readonly lock: string;
   readonly service: string;
   #highestToken = 0;
-  /** What clients do before anybody writes down that a session has expired. */
+  /** Callbacks that clients run before any client records a session's expiry. */
   readonly beforeExpiry = new Set<() => void>();
   #under = 0;
   readonly #waiting: (() => void)[] = [];
@@ -30,7 +31,7 @@ export class Room {
     this.service = name;
   }
 
-  /** Recorded like everything else. */
+  /** Creates the root and parent nodes. These writes are recorded like all others. */
   async furnish(tree: RecordedTree): Promise<void> {
     for (const path of [this.root, ...this.folders]) {
       const seen = await tree.create({
@@ -48,7 +49,10 @@ export class Room {
     }
   }
 
-  /** A register outside of the cluster: false for a token older than one that it has seen. */
+  /**
+   * Simulates an external resource that checks fencing tokens. Returns false for a token older than
+   * one that it has seen.
+   */
   use(token: number): boolean {
     if (token < this.#highestToken) return false;
     this.#highestToken = token;

@@ -1,6 +1,7 @@
 /**
- * What a row of the fault table consists of: clients at work on a rig, harm done to it, and a history at the end
- * that every checker accepts. Several rows may use one rig, one after the other: each must leave it well.
+ * Runs one row of the fault table (docs/internals/faults.md): clients work on a test cluster, a
+ * fault is injected, and the recorded history must pass every checker. Several scenarios may share
+ * a cluster in sequence, so each must leave it healthy.
  */
 import { expect, onTestFinished } from 'vitest';
 import type { History } from '../sim/checkers/history.js';
@@ -9,17 +10,20 @@ import { Rig, type RigOptions } from './rig.js';
 import { judgeAll, RigRun, type RunOptions } from './rig-run.js';
 import { readBase } from './rig-truth.js';
 
-/** Ends with the test; to be called in the test. */
+/** Starts a fault injection cluster that stops when the test ends. Call it inside a test. */
 export function startRig(options: Omit<RigOptions, 'onEnd'> = {}): Promise<Rig> {
   return Rig.start({ ...options, onEnd: onTestFinished });
 }
 
-/** A member at rest has about forty; its clients and their watches would be some dozens more. */
+/**
+ * File descriptor limit for the leak check. An idle member has about forty; leaked clients and
+ * watches would add dozens.
+ */
 const DESCRIPTORS_MAX = 60;
 
 let rooms = 0;
 
-/** Clients at work; a few calls were made already. */
+/** Starts the client workload and resolves after its first calls. */
 export async function startRun(rig: Rig, options: RunOptions = {}): Promise<RigRun> {
   const client = rig.direct();
   const base = await readBase(client);
@@ -29,7 +33,9 @@ export async function startRun(rig: Rig, options: RunOptions = {}): Promise<RigR
   return run;
 }
 
-/** Heals what is left to heal, lets the clients go on for a moment and judges what they saw. */
+/**
+ * Heals all remaining faults, lets the clients continue briefly, and checks the recorded history.
+ */
 export async function prove(rig: Rig, run: RigRun): Promise<History> {
   rig.heal();
   for (const name of rig.names) if (!rig.running.includes(name)) rig.begin(name);
@@ -42,7 +48,7 @@ export async function prove(rig: Rig, run: RigRun): Promise<History> {
   return finding.history;
 }
 
-/** Clients at work, harm, proof. */
+/** Starts the workload, injects a fault, and verifies the history. */
 export async function row(
   rig: Rig,
   harm: (run: RigRun) => Promise<unknown>,
@@ -53,7 +59,7 @@ export async function row(
   return prove(rig, run);
 }
 
-/** Of all sessions that were open, as their clients know it. */
+/** Returns the sessions that their clients saw as lost. */
 export function lostSessions({ sessions }: History): string[] {
   const isLost = ({ told, states }: (typeof sessions)[number]) =>
     told !== undefined || states.some(({ state }) => state === 'LOST');

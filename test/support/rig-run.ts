@@ -1,6 +1,7 @@
 /**
- * One recorded stretch of a rig: clients at work, truth written down beside them, and at the end, when the
- * network is whole and every member runs, a history that the checkers judge. May follow another one.
+ * One recorded run of a fault injection test. Clients run a workload while observers record the
+ * ground truth. At the end, with the network healed and all members running, it yields a history
+ * for the checkers. Runs can follow one another on the same cluster.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,23 +20,28 @@ export interface RunOptions {
   readonly clients?: number;
   readonly perSecond?: number;
   readonly timeoutMs?: number;
-  /** Unique in the rig. */
+  /** Name of the run, which must be unique within the cluster. */
   readonly name?: string;
   readonly base?: Base;
   readonly sessionTimeoutsMs?: readonly number[];
 }
 
-/** Everything that was found wrong without a checker. */
+/** The recorded history, and the problems that were detected without a checker. */
 export interface Finding {
   readonly history: History;
   readonly problems: readonly string[];
 }
 
-/** Longer than any fault of most rows: whoever lives keeps its sessions. */
+/** Longer than the faults of most scenarios, so that live clients keep their sessions. */
 const SESSION_TIMEOUTS_MS = [20_000, 25_000, 30_000];
-/** After the timeout of a client that died: ticks, elections, a busy machine. */
+/**
+ * Extra time for a crashed client's session to expire after its timeout, to allow for ticks,
+ * elections and a busy machine.
+ */
 const SESSIONS_GONE_MS = 15_000;
-/** All is healed; what is left is to meet again, on whatever machine that is. */
+/**
+ * Timeout for the members to become ready after all faults are healed. Generous, for slow machines.
+ */
 const READY_MS = 120_000;
 const DEFAULTS = {
   clients: 8,
@@ -56,7 +62,10 @@ export class RigRun {
   readonly #clients: RigClient[] = [];
   readonly #dying: Promise<void>[] = [];
   readonly #problems: string[] = [];
-  /** Of clients that died: they end by themselves. */
+  /**
+   * IDs of the sessions that must end before the run finishes. Those of crashed clients expire by
+   * themselves.
+   */
   readonly #sessions: number[] = [];
   readonly #lag = monitorEventLoopDelay({ resolution: 10 });
   #born = 0;
@@ -70,7 +79,7 @@ export class RigRun {
     this.#truth = new TruthRecorder(this.#observers, options.base);
   }
 
-  /** Clients are at work when it resolves. */
+  /** Starts a run. Resolves once its clients are working. */
   static async start(rig: Rig, options: RunOptions = {}): Promise<RigRun> {
     const run = new RigRun(rig, { ...DEFAULTS, ...options });
     const { timeoutMs, clients } = run.#options;
@@ -89,13 +98,13 @@ export class RigRun {
     return this.#clients.map(({ name }) => name);
   }
 
-  /** Runs at least until so many more calls have begun. */
+  /** Waits until at least `more` further calls have started. */
   async untilOperations(more: number, timeoutMs = 40_000): Promise<void> {
     const wanted = this.operations + more;
     await until(() => this.operations >= wanted, `${more} more calls`, timeoutMs);
   }
 
-  /** A client vanishes; another one takes its place. */
+  /** Crashes one client and starts a replacement. */
   async replaceClient(): Promise<void> {
     const [client] = this.#clients.splice(0, 1);
     this.#sessions.push(...client!.sessions);
@@ -104,7 +113,10 @@ export class RigRun {
     await this.#bear();
   }
 
-  /** The links are healed and all members run, or will within seconds. */
+  /**
+   * Stops the clients and returns the result. The links must be healed, and all members running or
+   * about to start.
+   */
   async finish(): Promise<Finding> {
     const healedMs = performance.now();
     await this.#rig.untilReady(this.#rig.names, READY_MS);
@@ -142,12 +154,12 @@ export class RigRun {
     };
     const longestMs = Math.max(...this.#options.sessionTimeoutsMs);
     await until(isGone, 'every session has ended', longestMs + SESSIONS_GONE_MS);
-    // What went with the last of them is told to everybody.
+    // Give the watchers time to receive the deletions caused by the last session's end.
     await sleep(100);
   }
 }
 
-/** Empty: nothing is wrong. */
+/** Returns all problems and checker violations of a run. An empty list means that it passed. */
 export function judgeAll({ history, problems }: Finding): string[] {
   const violations = judge(history).map(({ rule, text }: Violation) => `${rule}: ${text}`);
   return [...problems, ...violations];

@@ -1,14 +1,15 @@
 /**
- * What a client knows of its sessions, written down while it lives: those that it opened itself, and those that
- * its registrations use. Signs of life are read off the client's own description several times a second; one
- * that was overtaken between two looks is left out, and is worth less than the later one.
+ * Records a client's view of its sessions: those that it opened explicitly and those that its
+ * registrations use. Heartbeat times are sampled from `client.describe()` several times per second.
+ * A heartbeat that is superseded between two samples is not recorded, which is harmless because the
+ * later one proves more.
  */
 import type { Client, Session } from '../../src/client/index.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../src/model/limits.js';
 import type { ClientRecorder, SessionRecorder } from '../sim/checkers/recorder.js';
 
 const LOOK_MS = 50;
-/** The description rounds. */
+/** Maximum rounding error of the ages that `client.describe()` reports. */
 const ROUNDING_MS = 0.5;
 
 interface Known {
@@ -34,13 +35,16 @@ export class SessionsRecorder {
     return [...this.#known.keys()];
   }
 
-  /** Something that opens a session is asked for now. */
+  /** Records that the client is about to make a call that opens a session. */
   asking(): void {
     this.look();
     this.#askedMs = performance.now();
   }
 
-  /** It has been opened: its own words are heard at once. */
+  /**
+   * Subscribes to an opened session, so that its end is recorded immediately instead of at the next
+   * sample.
+   */
   follow(session: Session): void {
     this.look();
     const known = this.#known.get(session.id);
@@ -53,17 +57,17 @@ export class SessionsRecorder {
     this.#known.get(session)?.recorder.closeAsked();
   }
 
-  /** Every session of this client is asked to end. */
+  /** Records that the client asked to close all its sessions. */
   allCloseAsked(): void {
     for (const id of this.ids) this.closeAsked(id);
   }
 
-  /** A connection of this client has ended, as the member sees it by the client's own doing. */
+  /** Records that a connection closed in a way that the member attributes to the client. */
   connectionEnded(): void {
     for (const { recorder } of this.#known.values()) recorder.closed(0);
   }
 
-  /** Nobody will ever hear of this client again. */
+  /** Records that the client has died and will never contact the cluster again. */
   died(): void {
     this.stop();
     for (const { recorder } of this.#known.values()) recorder.died();
@@ -77,7 +81,7 @@ export class SessionsRecorder {
   look(): void {
     for (const described of this.#client.describe().sessions) {
       const { id, timeoutMs, graceMs, ageMs, state } = described;
-      // What the client keeps for itself owns nothing that others see.
+      // Skip the client's internal session, which owns no nodes that other clients see.
       if (timeoutMs === SESSION_TIMEOUT_MS_DEFAULT && graceMs === 0) continue;
       const known = this.#known.get(id) ?? this.#open({ session: id, timeoutMs, graceMs });
       const sentMs = performance.now() - ageMs - ROUNDING_MS;

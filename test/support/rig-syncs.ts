@@ -1,17 +1,25 @@
-/** What a running member writes, slowed down or made to fail by strace, where this machine allows that. */
+/**
+ * Uses strace to slow down or fail the disk writes of a running member, if this machine allows it.
+ */
 import { DISK_CALLS, straceMissing, tamper } from './strace.js';
 
 export const syncsMayBeHarmed = straceMissing === undefined;
 
-/** Until the answer is called. */
+/** Delays the member's disk writes until the returned function is called. */
 export function withSlowSyncs(pid: number, delayMs: number): Promise<() => Promise<void>> {
   return tamper(pid, { calls: DISK_CALLS, inject: `delay_exit=${delayMs * 1_000}` }, keep);
 }
 
-/** The next one fails; the member has to notice. */
+/**
+ * Makes the member's disk writes fail with EIO from the next one on. The member must detect the
+ * failure.
+ */
 export function withFailingSync(pid: number): Promise<() => Promise<void>> {
   return tamper(pid, { calls: DISK_CALLS, inject: 'error=EIO:when=1+' }, keep);
 }
 
-/** Who asked ends it: there is no test that could. */
+/**
+ * A cleanup hook that does nothing. This code may run outside a test, so the caller must stop the
+ * fault itself.
+ */
 function keep(): void {}

@@ -1,7 +1,8 @@
 /**
- * What really happened in a cluster of real processes: a watch of the whole tree at each member, past every
- * proxy, from a given revision on. What the members tell must agree; together they must have missed nothing.
- * Where all of them lost a piece of history at once, that is said, never guessed.
+ * Records the ground truth of a cluster of real processes. It watches the whole tree on each member
+ * from a given revision, bypassing all proxies. The members' events must agree, and together they
+ * must cover every revision. A range that all members missed is reported as an error, never
+ * guessed.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Client, WatchEvent } from '../../src/client/index.js';
@@ -14,12 +15,12 @@ import { until } from './drill.js';
 import { batchOf, readAll } from './rig-recorded.js';
 
 export interface Observer {
-  /** Of the member. */
+  /** The member's name. */
   readonly name: string;
   readonly client: Client;
 }
 
-/** The state from which a window of a longer run goes on. */
+/** The tree state at the start of one window of a longer run. */
 export interface Base {
   readonly revision: number;
   readonly nodes: readonly TreeNode[];
@@ -27,26 +28,29 @@ export interface Base {
 
 export const BEGINNING: Base = { revision: NO_INDEX, nodes: [] };
 
-/** A node that nobody else touches: whoever has seen its latest change has seen everything before. */
+/**
+ * A barrier node that only the recorder writes. A watch that has seen its latest change has seen
+ * all earlier changes.
+ */
 const MARK = '/mark';
 const PATIENCE_MS = 30_000;
 
 interface Follower {
   readonly name: string;
   readonly client: Client;
-  /** Everything up to here was told. */
+  /** The revision up to which this member has delivered all events. */
   revision: number;
-  /** Pieces (after, up to] that were replaced by a snapshot. */
+  /** Revision ranges (after, through] for which the watch received a snapshot instead of events. */
   readonly missed: (readonly [number, number])[];
 }
 
 export class TruthRecorder {
-  /** Where members told different things. */
+  /** Descriptions of the disagreements found between members. */
   readonly problems: string[] = [];
   readonly #base: Base;
   readonly #followers: Follower[];
   readonly #batches = new Map<number, EventBatch>();
-  /** By revision: who told it. */
+  /** The members that reported each revision. */
   readonly #tellers = new Map<number, Set<Follower>>();
   readonly #subscriptions: Disposable[];
 
@@ -66,7 +70,10 @@ export class TruthRecorder {
     });
   }
 
-  /** Once nobody changes anything any more, and all members run. */
+  /**
+   * Stops recording and returns the ground truth. Call it after all writes have stopped and all
+   * members are running.
+   */
   async finish(): Promise<Truth> {
     const [first] = this.#followers;
     const marked = await this.#mark(first!.client);
@@ -98,7 +105,10 @@ export class TruthRecorder {
     return revision;
   }
 
-  /** Each member's own nodes; they are the same everywhere. */
+  /**
+   * Reads each member's local copy of the tree, checks that all copies are equal, and returns the
+   * nodes.
+   */
   async #readAlike(): Promise<TreeNode[]> {
     const read = async ({ client }: Follower) => readAll(client, 'session');
     const trees = await Promise.all(this.#followers.map(read));
@@ -135,7 +145,10 @@ export class TruthRecorder {
     }
   }
 
-  /** What one member told and another one, which missed nothing there, did not. */
+  /**
+   * Reports each revision that one member delivered and another omitted without sending a snapshot
+   * for it.
+   */
   #findSilences(): void {
     for (const [revision, tellers] of this.#tellers) {
       const silent = this.#followers.filter(
@@ -145,7 +158,7 @@ export class TruthRecorder {
     }
   }
 
-  /** What every one of them missed is known by nobody. */
+  /** Reports the revision ranges that all members missed, for which the ground truth is unknown. */
   #findGaps(): void {
     const [first, ...others] = this.#followers;
     let gaps = first!.missed;
@@ -171,7 +184,7 @@ function intersect(some: readonly Piece[], others: readonly Piece[]): Piece[] {
   );
 }
 
-/** The state of a cluster in which nothing happens now. */
+/** Reads the current tree as a base state. The cluster must be idle. */
 export async function readBase(client: Client): Promise<Base> {
   await client.get('/');
   const nodes = await readAll(client, 'session');

@@ -1,7 +1,7 @@
 /**
- * A cluster of real processes in which everything can be broken on purpose: every connection runs through
- * `RigLinks`, every process can be killed, stopped and told to go. Decisions are written down with their time.
- * Nothing of it outlives `close`.
+ * A cluster of real processes with fault injection. Every connection runs through `RigLinks`, and
+ * every process can be killed, paused or terminated. Each injected fault is logged with its time.
+ * `close` cleans up all processes and files.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Client, connect } from '../../src/client/index.js';
@@ -16,16 +16,16 @@ export interface RigOptions {
   readonly seed?: number;
   readonly logLevel?: string;
   readonly flags?: readonly string[];
-  /** How each process is started, unless a start says otherwise. */
+  /** Default launch options for each member process. Starting a member can override them. */
   readonly launch?: Launch;
-  /** The name of a member's host, if peers are to reach it by one. */
+  /** Returns a member's host name, if peers should connect to it by name. */
   readonly hostOf?: (member: string) => string;
   /**
-   * Members reach each other past this process, which is busy with clients: it would hold up their heartbeats.
-   * Nothing can be done to their links then.
+   * If true, members connect to each other directly. Use it when this process is so busy with
+   * clients that its proxies would delay heartbeats. Peer links then cannot be broken.
    */
   readonly arePeersDirect?: boolean;
-  /** Told how to end it. */
+  /** Registers the function that closes the rig. */
   readonly onEnd: (close: () => Promise<void>) => void;
 }
 
@@ -40,10 +40,16 @@ export interface Usage {
   readonly descriptors: number;
 }
 
-/** Five members start at once on a machine with two cores. */
+/**
+ * Timeout for the cluster bootstrap, long enough for five members to start at once on a two-core
+ * machine.
+ */
 const FOUNDING_MS = 60_000;
 
-/** How a connection breaks: nothing passes any more and nobody is told, or it is reset and refused. */
+/**
+ * How a link fails. `silent`: traffic stops without any error. `reset`: connections are reset and
+ * new ones refused.
+ */
 export type Breach = 'silent' | 'reset';
 
 export class Rig {
@@ -51,13 +57,13 @@ export class Rig {
   readonly random: () => number;
   readonly links: RigLinks;
   readonly decisions: Decision[] = [];
-  /** Every end of a process that nobody here asked for. */
+  /** Descriptions of member exits that the rig did not cause. */
   readonly surprises: string[] = [];
   #cluster!: TestCluster;
   readonly #startMs = performance.now();
   readonly #expectedEnds = new Set<string>();
   readonly #clients: Client[] = [];
-  /** Where peers reach a member. */
+  /** The proxy address at which peers reach each member. */
   readonly #places = new Map<string, string>();
 
   private constructor(seed: number) {
@@ -66,7 +72,7 @@ export class Rig {
     this.links = new RigLinks(seed + 1);
   }
 
-  /** Resolves when every member is ready. */
+  /** Creates a rig, starts all members, and resolves when they are ready. */
   static async start(options: RigOptions): Promise<Rig> {
     const rig = await Rig.create(options);
     for (const name of rig.names) rig.begin(name);
@@ -74,7 +80,7 @@ export class Rig {
     return rig;
   }
 
-  /** Starts no member yet. */
+  /** Creates a rig without starting its members. */
   static async create(options: RigOptions): Promise<Rig> {
     const { seed = 1, members = 3, onEnd, hostOf, arePeersDirect = false, ...rest } = options;
     const rig = new Rig(seed);
@@ -85,7 +91,7 @@ export class Rig {
       return hostOf === undefined ? place : `${hostOf(to)}:${portOf(place)}`;
     };
     const links = arePeersDirect ? {} : { peerAddress };
-    // Closed by the rig, in its own order.
+    // Pass a no-op `onEnd`, because the rig closes the cluster itself in the right order.
     rig.#cluster = await TestCluster.create({ ...rest, ...links, members, onEnd: () => {} });
     return rig;
   }
@@ -116,14 +122,20 @@ export class Rig {
 
   // ---- Clients ----
 
-  /** The addresses of a door of its own: rules name the client as `name`. */
+  /**
+   * Creates a dedicated proxy to each member for one client, and returns their addresses. Link
+   * rules refer to that client as `name`.
+   */
   async door(name: string, members: readonly string[] = this.names): Promise<string[]> {
     const listen = (to: string): Promise<string> =>
       this.links.listen({ target: this.member(to).clientAddress, to, whoseIs: () => name });
     return Promise.all(members.map(listen));
   }
 
-  /** Through no door; closed with the rig. At one member only, if named. */
+  /**
+   * Connects a client that bypasses the proxies and is closed with the rig. If `member` is given,
+   * the client uses only that member.
+   */
   direct(member?: string): Client {
     const endpoints =
       member === undefined ? this.#cluster.endpoints : this.member(member).clientAddress;
@@ -157,7 +169,7 @@ export class Rig {
     return this.#cluster.stop(name);
   }
 
-  /** What is done to it next may end it, and must not count as a surprise. */
+  /** Declares that the member may exit next, so that its exit is not recorded as unexpected. */
   expectEnd(name: string): void {
     this.#expectedEnds.add(name);
   }
@@ -190,15 +202,15 @@ export class Rig {
     return this.#cluster.untilLeader(timeoutMs);
   }
 
-  /** The others, in the order of their names. */
+  /** Returns the names of all members except the leader, in name order. */
   async followers(): Promise<string[]> {
     const leader = await this.untilLeader();
     return this.names.filter((name) => name !== leader);
   }
 
-  // ---- The network; each answers how to undo it ----
+  // Network faults. Each method returns a function that undoes the fault.
 
-  /** Whoever is in none of the groups is alone. */
+  /** Partitions the members into groups. A member that is in no group is isolated. */
   partition(groups: readonly (readonly string[])[], how: Breach = 'silent'): () => void {
     const groupOf = (name: string) => groups.findIndex((group) => group.includes(name));
     const apart = this.#pairs().filter(([a, b]) => groupOf(a) < 0 || groupOf(a) !== groupOf(b));
@@ -209,7 +221,10 @@ export class Rig {
     return this.partition([this.names.filter((other) => other !== name)], how);
   }
 
-  /** Nothing passes between the two of each pair, members or doors, either way. */
+  /**
+   * Blocks traffic in both directions between the two sides of each pair, which may be members or
+   * clients.
+   */
   breach(pairs: readonly Pair[], how: Breach, text: string): () => void {
     const both = pairs.flatMap(([a, b]): Pair[] => [
       [a, b],
@@ -221,7 +236,9 @@ export class Rig {
     return undo;
   }
 
-  /** From each of these names to each of those, and not back. */
+  /**
+   * Blocks traffic from each name in `from` to each name in `to`, but not in the reverse direction.
+   */
   oneWay(from: readonly string[], to: readonly string[]): () => void {
     const pairs = from.flatMap((a) => to.filter((b) => b !== a).map((b): Pair => [a, b]));
     return this.impose(
@@ -248,7 +265,10 @@ export class Rig {
     };
   }
 
-  /** From now on peers reach it at another address of this machine, with the same port, and only there. */
+  /**
+   * Moves a member's peer address to another IP address of this machine, keeping the port. The old
+   * address stops working.
+   */
   async move(name: string, host: string): Promise<void> {
     this.note('moved', `${name} to ${host}`);
     const old = this.#places.get(name)!;
@@ -269,15 +289,18 @@ export class Rig {
     return names.flatMap((a, i) => names.slice(i + 1).map((b): Pair => [a, b]));
   }
 
-  // ---- What can be seen from outside ----
+  // Methods that observe the members from outside.
 
-  /** The highest that any member tells of. */
+  /** Returns the highest Raft term that any running member reports. */
   async term(): Promise<number> {
     const metrics = await Promise.all(this.running.map((name) => this.metric(name, 'raft_term')));
     return Math.max(...metrics);
   }
 
-  /** Of a member that answers; without the prefix, with its labels. */
+  /**
+   * Reads one metric from a running member. `metric` is the name without the `rollcall_` prefix,
+   * including any labels.
+   */
   async metric(name: string, metric: string): Promise<number> {
     const text = await this.metrics(name);
     const line = text.split('\n').find((one) => one.startsWith(`rollcall_${metric} `));

@@ -1,6 +1,7 @@
 /**
- * A seeded model of whole rollouts with the default steps and limits. Each run draws a service: its
- * traffic, its identities, their distance, and its usual failures, 4xx and latency.
+ * A seeded simulation of complete rollouts with the default steps and limits. Each run generates a
+ * random service: its traffic, its client identities and their network latency, and its normal
+ * failure rate, 4xx rate and latency.
  */
 import { isOver, nextOf } from '../../src/catalog/rollout.js';
 import { initialBaseline, totalsOf } from '../../src/catalog/rollout-baseline.js';
@@ -15,19 +16,21 @@ export const FAULTY = ['fails 5 %', 'only 404', '1.5 s slower'] as const;
 export type Scenario = (typeof CORRECT | typeof FAULTY)[number];
 export type Outcomes = Record<'promoted' | 'blocked' | 'rolledBack', number>;
 
-/** A step that has not ended by then counts as blocked. */
+/** A rollout step that has not finished after this long counts as blocked. */
 const STEP_MS_MAX = 3 * EVERY_MS;
 const SLOW_MS = 1_500;
 
 type Draw = () => number;
 
-/** A stream of requests of one identity. */
+/** A stream of requests from one client identity. */
 interface Source {
   readonly who: number;
   readonly perSecond: number;
   readonly ms: number;
   readonly clientErrorRate: number;
-  /** Set for a single user, who has the new version from this share on. */
+  /**
+   * Set if the source is a single user: the split weight from which that user gets the new version.
+   */
   readonly newFrom?: number;
 }
 
@@ -78,7 +81,8 @@ function rollOut(service: Service, draw: Draw): keyof Outcomes {
   addTraffic(before, service, { weight: 0, ms: 900_000, isCold: false }, draw);
   const reports = [...before.values()];
   const recent = { ...totalsOf(reports).old, callers: reports.length };
-  // Half of the services were split at 0 % before, which gives each identity a baseline.
+  // Half of the services were already split at 0 % before the rollout, which gives each identity
+  // its own baseline.
   const baseline = initialBaseline(recent, draw() < 0.5 ? reports : []);
   let rollout: Rollout | undefined = { ...START, baseline };
   while (rollout !== undefined && !isOver(rollout)) rollout = runStep(rollout, service, draw);
@@ -86,7 +90,9 @@ function rollOut(service: Service, draw: Draw): keyof Outcomes {
   return rollout.state === 'done' ? 'promoted' : 'rolledBack';
 }
 
-/** Every step starts cold, as if instances were added for it. */
+/**
+ * Simulates one rollout step. Every step starts cold, as if new instances had been added for it.
+ */
 function runStep(rollout: Rollout, service: Service, draw: Draw): Rollout | undefined {
   const reports = new Map<number, SplitReport>();
   const { weight } = rollout.split;
@@ -132,7 +138,10 @@ function addTraffic(
   return total;
 }
 
-/** A quarter of the requests take half the usual time, and a fifth three times as long. */
+/**
+ * Simulates the results of some requests. A quarter take half the usual time, and a fifth take
+ * three times as long.
+ */
 function respond(
   requests: number,
   { failureRate, clientErrorRate, ms }: Record<'failureRate' | 'clientErrorRate' | 'ms', number>,
@@ -151,7 +160,10 @@ function respond(
   return faredOf({ ...times, failures, clientErrors });
 }
 
-/** Exact for small expected counts, where the tail matters, and a normal approximation beyond. */
+/**
+ * Samples a binomial distribution: exactly for small expected counts, where the tail matters, and
+ * by normal approximation otherwise.
+ */
 function binomial(trials: number, rate: number, draw: Draw): number {
   if (rate === 0 || rate === 1) return trials * rate;
   const mean = trials * rate;

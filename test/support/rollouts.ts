@@ -1,4 +1,4 @@
-/** Builders for rollouts and for the reports that they are evaluated by. */
+/** Builders for test rollouts and for the call reports that a rollout is evaluated against. */
 import { initialBaseline } from '../../src/catalog/rollout-baseline.js';
 import { DEFAULT_LIMITS } from '../../src/catalog/rollout-verdict.js';
 import { CallTimes } from '../../src/lib/latency-histogram.js';
@@ -20,7 +20,7 @@ interface Results {
 
 const STEPS_BY_MS = new Map<number, number>();
 
-/** Requests that all took the same time. */
+/** Builds call stats for requests that all had the same latency. */
 export function calls(requests: number, results: Results = {}): Fared {
   if (requests === 0) return faredOf();
   const { failures = 0, clientErrors = 0, ms = 10 } = results;
@@ -35,12 +35,12 @@ export function calls(requests: number, results: Results = {}): Fared {
   return { requests, failures, clientErrors, times };
 }
 
-/** Gives each report an identity of its own. */
+/** Builds one split report per entry, each with a distinct client identity. */
 export function reportsOf(sides: readonly SideCalls[]): SplitReport[] {
   return sides.map((each, i) => ({ identityHash: i + 1, old: each.old, new: each.new }));
 }
 
-/** The baseline of a service of which only the totals are known. */
+/** Builds the baseline of a service from its totals only, without per-identity reports. */
 export function baseline(requests: number, results: Results = {}, callers = 0): Baseline {
   const { failures = 0, clientErrors = 0, ms = 10 } = results;
   return initialBaseline({ requests, failures, clientErrors, medianMs: ms, callers }, []);

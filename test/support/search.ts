@@ -1,6 +1,12 @@
-/** Looks for secrets in what programs have written: as they are, in base64 wherever they begin, and in hexadecimal digits. */
+/**
+ * Searches program output for leaked secrets: verbatim, in base64 at any byte alignment, and in
+ * hexadecimal.
+ */
 
-/** What depends on the bytes before and behind a secret is left out. */
+/**
+ * Number of base64 characters to drop at each end, because they depend on the bytes around the
+ * secret.
+ */
 const EDGE = 4;
 
 export function formsOf(secret: string | Uint8Array): readonly string[] {
@@ -15,7 +21,7 @@ export function formsOf(secret: string | Uint8Array): readonly string[] {
   return [...new Set([bytes.toString('latin1'), hex, hex.toUpperCase(), ...encoded])];
 }
 
-/** In which of them a secret stands. */
+/** Returns the names of the outputs that contain the secret in any encoding. */
 export function placesOf(
   secret: string | Uint8Array,
   written: ReadonlyMap<string, string | Uint8Array>,

@@ -1,18 +1,22 @@
 /**
- * What the command may say, sentence by sentence, each with what must be true for it. A sentence that stands here nowhere is
- * as bad as a false one: nobody has thought of whether it can be.
+ * An oracle for CLI output. It lists every sentence that the CLI may print, each with the condition
+ * under which it is true. An unlisted sentence fails like a false one, because its truth has never
+ * been considered.
  */
 
-/** What a test has made so. */
+/** The actual cluster state that a test has set up. */
 export interface World {
   readonly name: string;
-  /** A majority of the members works together. */
+  /** Whether a majority of the members can communicate. */
   readonly hasQuorum: boolean;
-  /** Members that work together with r1, which is asked; none: it hangs. */
+  /**
+   * The members that can communicate with r1, the member that the CLI queries, including r1 itself.
+   * Empty if r1 hangs.
+   */
   readonly withAsked: readonly string[];
-  /** The leader has so little of a processor that no majority follows it for moments. */
+  /** Whether the leader has so little CPU that it intermittently loses its quorum. */
   readonly isFaltering?: boolean;
-  /** Members that run, whatever the others hear of them. */
+  /** The members whose process is running, whether or not the others can reach it. */
   readonly running: readonly string[];
 }
 
@@ -27,9 +31,11 @@ const isMissing: Judge = ({ withAsked }, who) => !withAsked.includes(who!);
 const works: Judge = (world) => world.hasQuorum && hasMajority(world);
 const names = (text: string) => text.split(', ');
 
-/** Of several that fit the first counts. */
+/**
+ * Each sentence pattern with its truth condition. If several patterns match, the first one applies.
+ */
 const SENTENCES: readonly (readonly [RegExp, Judge])[] = [
-  // status
+  // Output of `rollcall status`.
   [
     /^quorum +yes, (at least )?(\d) of 3 members follow (r\d)$/,
     (world, least, n, leader) =>
@@ -60,13 +66,13 @@ const SENTENCES: readonly (readonly [RegExp, Judge])[] = [
     /^(r\d) +\S+:8655 +(?:leader|follower|follows r\d|candidate|no leader) +\d+ .*(?:no answer|yes)$/,
     ({ withAsked }, who) => withAsked.includes(who!),
   ],
-  // What stands in the way of a member
+  // Messages about an unreachable member or a missing quorum.
   [/^(?:error: |broken +)(r\d):? does not answer r\d(?:$|: )/, isMissing],
   [/^(r\d) does not answer r\d: /, isMissing],
   [/^error: r1 has no quorum, so there are no writes/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum at r1(?:, r\d)?: r1.* of no leader/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum: /, isLost],
-  // doctor, of what is measured
+  // Findings of `rollcall doctor` that are based on measurements.
   [
     /^warning +(r\d): (?:a small write takes|its machine has|it was held up for) /,
     ({ withAsked }, who) => withAsked.includes(who!),
@@ -90,18 +96,18 @@ const SENTENCES: readonly (readonly [RegExp, Judge])[] = [
       isWhole(world) || !/quorum|members|ports|disk|files|memory|load/.test(checks!),
   ],
   [/^(\d) (?:of 3 )?members examined(?:, without ([r\d, ]+))?: \d+ findings?$/, always],
-  // why
+  // Output of `rollcall why`.
   [/^web\/here is registered: UP at 10\.0\.0\.7:80, for .*; static\.$/, works],
   [/^web\/gone is not registered\.$/, works],
   [/^It left .*: .*(?:operator|hand|deregister|removed)/, works],
   [/^(?:It was at 10\.0\.0\.8:80|What else happened then|Advice: |The record of web keeps)/, works],
-  // sessions
+  // Output of `rollcall sessions`.
   [/^0x\S+ +attached +r\d .*rollcall lock pid \d+ on /, works],
-  // lock
+  // Output of `rollcall lock`.
   [/^ran$/, works],
   [/^rollcall: waiting for \/locks\/\S+, held by rollcall lock /, works],
   [/^error: \/locks\/held was not acquired at once: another process holds it$/, works],
-  // Nothing is said of the world
+  // Timeouts, which claim nothing about the cluster state.
   [
     /^error: no member has answered in time at 10\.80\.0\.5:8655(?:$|: it accepts connections)/,
     always,
@@ -112,7 +118,7 @@ const SENTENCES: readonly (readonly [RegExp, Judge])[] = [
 
 const DISTURBING = /restart it|empty directory|lost, start/;
 
-/** False sentences, and those that nobody has thought of. */
+/** Returns the output lines that are false, harmful, or not covered by any known pattern. */
 export function falseIn(text: string, world: World): string[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   return lines.flatMap((line) => {
@@ -126,7 +132,7 @@ export function falseIn(text: string, world: World): string[] {
   });
 }
 
-/** Who works must not be ended on our word. */
+/** Flags advice to restart or wipe a member that is actually running. */
 function harmIn(line: string, text: string, { running }: World): string[] {
   if (!DISTURBING.test(line)) return [];
   const named = /(r\d):? does not answer/.exec(text)?.[1];

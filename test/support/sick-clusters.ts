@@ -1,4 +1,7 @@
-/** Clusters of real members, and how each state that an alarm tells of is made true in one of them, and ended. */
+/**
+ * Clusters of real members with one scenario per Prometheus alert. Each scenario triggers the
+ * alert's condition and later resolves it.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,9 +17,9 @@ import { RawStream } from './raw-stream.js';
 export interface SickState {
   readonly alert: string;
   readonly cluster: string;
-  /** Who is to hear of it, as Alertmanager calls them. */
+  /** The Alertmanager receiver that should be notified. */
   readonly receiver: string;
-  /** Makes it true; answers what ends it. */
+  /** Triggers the alert's condition, and resolves with a function that clears it. */
   readonly begin: () => Promise<() => unknown>;
 }
 
@@ -28,7 +31,10 @@ export interface SickClusters {
 const START_MS = 120_000;
 const MAX_CONNECTIONS = 40;
 const ELECTIONS = 4;
-/** Together more than the network keeps for a reader. */
+/**
+ * Number and size of the changes sent to a slow subscriber. Together they exceed the network's
+ * buffers.
+ */
 const DEAF_CHANGES = 4_000;
 const DEAF_BYTES = 4_000;
 
@@ -36,7 +42,7 @@ export const targetOf = (cluster: string, { members }: TestCluster): Target => {
   return { cluster, addresses: members.map(({ httpAddress }) => httpAddress) };
 };
 
-/** Two of three are gone. */
+/** Scenario that kills two of three members. */
 export function lostMajority(members: TestCluster): SickState {
   const begin = async () => {
     const lost = members.members.slice(1).map(({ name }) => name);
@@ -48,9 +54,12 @@ export function lostMajority(members: TestCluster): SickState {
   return { alert: 'RollcallNoQuorum', cluster: 'lost', receiver: 'pager', begin };
 }
 
-/** All of them at once. Those of one cluster begin one after the other, and do not disturb each other then. */
+/**
+ * Starts the clusters for all alert scenarios. Scenarios on the same cluster are triggered one
+ * after another, and do not interfere once they are active.
+ */
 export async function startSickClusters(): Promise<SickClusters> {
-  // One by one: starting is what costs most.
+  // Start the clusters one at a time, because startup is the most CPU-intensive phase.
   const [lost, thin, busy] = [await start(3), await start(3), await start(5)];
   const named = { lost, thin, busy, full: await startFull() };
   const aged = await startAged();
@@ -110,7 +119,7 @@ function missingMember(
 interface Loss {
   readonly alert: string;
   readonly service: string;
-  /** Of ten. */
+  /** Number of instances that are registered, out of ten expected. */
   readonly left: number;
 }
 
@@ -153,7 +162,7 @@ function elections(members: TestCluster): SickState {
   return { alert: 'RollcallFrequentLeaderChanges', cluster: 'busy', receiver: 'board', begin };
 }
 
-/** It watches a service, and takes nothing of what it is told after the first message. */
+/** Scenario with a subscriber that watches a service and stops reading after the first message. */
 function deafCaller(members: TestCluster): SickState {
   const begin = async () => {
     const client = clientOf(members);
@@ -179,7 +188,8 @@ function deafCaller(members: TestCluster): SickState {
 
 function manyConnections(members: TestCluster): SickState {
   const begin = async () => {
-    // Each of somebody else: one alone gets no more than his share.
+    // Use a different token for each connection, because a single identity is limited to its fair
+    // share.
     const { access } = clientOf(members).admin;
     const holders = Array.from({ length: 0.85 * MAX_CONNECTIONS }, (_, i) => `holder-${i}`);
     const tokens = holders.map((name) => access.createToken(name, { roles: ['caller'] }));
@@ -206,7 +216,10 @@ const start = (members: number) => startPatiently({ members });
 const startFull = () =>
   startPatiently({ members: 1, flags: ['--max-connections', String(MAX_CONNECTIONS)] });
 
-/** So many at once take their time on a small machine. */
+/**
+ * Starts a cluster with a long readiness timeout, because many members start slowly on a small
+ * machine.
+ */
 export async function startPatiently(options: TestClusterOptions): Promise<TestCluster> {
   const cluster = await TestCluster.create(options);
   for (const { name } of cluster.members) cluster.start(name);
@@ -214,7 +227,10 @@ export async function startPatiently(options: TestClusterOptions): Promise<TestC
   return cluster;
 }
 
-/** A member whose certificate is good for a week, and whose backups can be kept from it. */
+/**
+ * Starts a member whose certificate expires in a week and whose backups can be made to fail, and
+ * returns the scenarios for both alerts.
+ */
 async function startAged() {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-aged-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));

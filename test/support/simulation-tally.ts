@@ -1,4 +1,7 @@
-/** What came of many simulated runs: counted as they end, shown now and then, summed up at the end. */
+/**
+ * Aggregates the results of many simulation runs: counts them as they finish, prints progress
+ * periodically, and prints a summary at the end.
+ */
 import type { RunResult } from '../sim/run.js';
 
 export interface Wish {
@@ -30,7 +33,7 @@ export class Tally {
     this.#wish = wish;
   }
 
-  /** The seed to run next; undefined: that was all. */
+  /** Returns the next seed to run, or undefined when the planned seeds or time are used up. */
   next(): number | undefined {
     const { first, seeds, minutes } = this.#wish;
     const isLate = minutes !== undefined && this.#seconds() >= minutes * 60;

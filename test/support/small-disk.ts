@@ -1,6 +1,7 @@
 /**
- * A disk of a member's own, mounted for one test: in memory where only its size matters, or a file with ext4
- * on it, which can lose its power. Where mounting is not allowed the tests that need it are skipped.
+ * A dedicated small disk for a member, mounted for one test. It is a tmpfs if only its size
+ * matters, or a loop-mounted ext4 image that supports simulated power loss. Tests that need it are
+ * skipped if mounting is not permitted.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
@@ -19,7 +20,7 @@ export class SmallDisk {
     this.#image = image;
   }
 
-  /** Unmounted when the test ends. */
+  /** Mounts a new disk of the given size. It is unmounted when the test ends. */
   static mount(type: 'tmpfs' | 'ext4', bytes: number): SmallDisk {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-disk-'));
     const path = join(folder, 'disk');
@@ -39,7 +40,10 @@ export class SmallDisk {
     return bavail * bsize;
   }
 
-  /** No more than this fits, but for what files have claimed. */
+  /**
+   * Fills the disk so that only `leaveBytes` remain free, apart from space that files have already
+   * allocated.
+   */
   fill(leaveBytes = 0): void {
     this.empty();
     const bytes = Math.max(0, this.freeBytes - leaveBytes);
@@ -50,14 +54,15 @@ export class SmallDisk {
     rmSync(join(this.path, FILLER), { force: true });
   }
 
-  /** Everything that was not synced is lost, and every access from now on fails. */
+  /** Simulates a power loss: unsynced data is lost, and every further access fails. */
   cutPower(): void {
     must('python3', '-c', SHUTDOWN, this.path);
   }
 
   /**
-   * Once nothing uses it. A process that a test beside this one has given mounts of its own (`unshare`, `ip netns exec`) may have
-   * a copy of the dead one: the system would answer a mount of the same file with that. So what has reached the file is copied.
+   * Remounts the disk after `cutPower`, once no process uses it. The image is copied first: a
+   * concurrent test's mount namespace (`unshare`, `ip netns exec`) may still hold the dead file
+   * system, and mounting the same file again would reuse it.
    */
   powerOn(): void {
     must('umount', this.path);
@@ -79,7 +84,10 @@ export class SmallDisk {
   }
 }
 
-/** FS_IOC_SHUTDOWN without a last flush of the journal: what xfstests cut the power with. */
+/**
+ * Python script that calls FS_IOC_SHUTDOWN without flushing the journal, which is how xfstests
+ * simulates a power loss.
+ */
 const SHUTDOWN = [
   'import fcntl, os, struct, sys',
   'fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587d, struct.pack("I", 2))',
@@ -103,6 +111,6 @@ function mountProblem(type: 'tmpfs' | 'ext4'): string | undefined {
   return status === 0 ? undefined : `no right to mount ${type}`;
 }
 
-/** Set where tests that need such a disk must be skipped: why. */
+/** The reason to skip tests that need this kind of disk, or undefined if it can be mounted. */
 export const tmpfsMissing = mountProblem('tmpfs');
 export const ext4Missing = mountProblem('ext4');

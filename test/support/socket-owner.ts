@@ -5,13 +5,13 @@ const LOCAL_ADDRESS = 1;
 const INODE = 9;
 
 /**
- * The local port of each socket, by inode, as last read. A read blocks for 10 ms or more. With one
- * read for each process and connection, a proxy falls behind members that redial, and never
- * catches up. An entry cannot become wrong, because a socket keeps its port.
+ * Cache of each socket's local port, by inode. Reading /proc/net/tcp blocks for 10 ms or more, so a
+ * read per process and connection would make a proxy fall behind redialing members forever. Entries
+ * never go stale, because a socket keeps its port.
  */
 let localPorts = new Map<string, number>();
 
-/** Returns the one of `pids` that holds a socket whose local port is `port`. */
+/** Returns the PID among `pids` that has a socket with the given local port. */
 export function findPortOwner(pids: readonly number[], port: number): number | undefined {
   const inodes = pids.map(listSocketInodes);
   const find = () => pids.find((_, i) => inodes[i]!.some((one) => localPorts.get(one) === port));
@@ -42,7 +42,10 @@ function listSocketInodes(pid: number): string[] {
   });
 }
 
-/** A process may exit, and a descriptor may close, while it is being read. */
+/**
+ * Returns `fallback` if the read fails, because a process may exit or a descriptor may close during
+ * the read.
+ */
 function unlessGone<T>(read: () => T, fallback: T): T {
   try {
     return read();

@@ -1,6 +1,6 @@
 /**
- * Stops this process at the worst moment for whoever waits for an answer by an alarm: right after an HTTP/2 connection was asked
- * for a sign of life. The question has not left yet, and the alarm for its answer falls due meanwhile.
+ * Blocks this process at the worst moment for a keepalive timeout: right after an HTTP/2 PING was
+ * queued. The PING has not been sent yet, and its timeout expires during the stall.
  */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
@@ -11,13 +11,14 @@ interface Pinging {
 }
 
 /**
- * Resolves when a connection of this process was asked, and the process has stood still after it. `address`: of any HTTP/2
- * server. `port`: of the other side; left out: of whichever is asked first.
+ * Blocks the process for `ms` after its next HTTP/2 PING, and resolves afterwards. `address` is any
+ * HTTP/2 server, needed only to obtain the session prototype. If `port` is set, only a PING to that
+ * remote port counts.
  */
 export async function standStillAtPing(address: string, ms: number, port?: number): Promise<void> {
   const session = connect(`http://${address}`);
   await once(session, 'connect');
-  // What sessions of clients and of servers have in common.
+  // The prototype that client and server HTTP/2 sessions share.
   const shared = Object.getPrototypeOf(Object.getPrototypeOf(session)) as Pinging;
   session.destroy();
   const { ping } = shared;

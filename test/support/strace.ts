@@ -1,6 +1,7 @@
 /**
- * System calls of a member that fail, stall or kill it, by strace: either from its first instruction or from
- * some moment on. Machines without a strace that may trace skip the tests that need it.
+ * Fault injection with strace: makes a member's system calls fail, stall or kill the process,
+ * either from startup or by attaching later. Tests that need it are skipped on machines where
+ * strace is missing or not permitted.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,19 +13,25 @@ import { type Launch, UNBUNDLED } from './cluster.js';
 
 const MISSING = 'no strace that may trace: apt install strace';
 
-/** Where a member waits for its disk: the log is written through, names and states are synced. */
+/**
+ * The system calls in which a member blocks on disk: synchronous log writes, and fsyncs of
+ * directories and state files.
+ */
 export const DISK_CALLS = 'pwrite64,pwritev,fsync,fdatasync';
 
-/** Set where tests that need strace must be skipped: why. */
+/** The reason to skip tests that need strace, or undefined if it is available. */
 export const straceMissing: string | undefined =
   spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0 ? undefined : MISSING;
 
 export interface Tampering {
-  /** As strace names them, with commas between. */
+  /** Comma-separated names of the system calls to affect. */
   readonly calls: string;
-  /** As strace writes it: error=EIO, delay_exit=300000, signal=KILL, each with `:when=` if it must. */
+  /**
+   * The fault in strace syntax, such as error=EIO, delay_exit=300000 or signal=KILL, optionally
+   * with `:when=`.
+   */
   readonly inject: string;
-  /** Only calls on exactly these files. */
+  /** If set, only calls on exactly these files are affected. */
   readonly paths?: readonly string[];
 }
 
@@ -34,19 +41,26 @@ function argsOf({ calls, inject, paths = [] }: Tampering): string[] {
 }
 
 /**
- * To stand before a command, which keeps its process: the tracer is another. Without --seccomp-bpf, under which
- * strace 6 injects no signals.
+ * Returns a command prefix that injects faults from startup. The command keeps its PID, because the
+ * tracer runs as a separate process. It omits --seccomp-bpf, with which strace 6 does not inject
+ * signals.
  */
 export function tamperedFromStart(tampering: Tampering): string[] {
   return ['strace', '-D', '-o', '/dev/null', ...argsOf(tampering)];
 }
 
-/** Likewise; what is traced is written to the file, with the names of the files it was on. */
+/**
+ * Returns a command prefix that records the given system calls to `file` from startup, with the
+ * paths of their file descriptors.
+ */
 export function recordedFromStart(calls: string, file: string): string[] {
   return ['strace', '-D', '-f', '-y', '--seccomp-bpf', '-e', `trace=${calls}`, '-o', file];
 }
 
-/** In force when it resolves, until the answer is called or the test ends. */
+/**
+ * Attaches strace to a running process. The fault is active from when this resolves until the
+ * returned function is called or the test ends.
+ */
 export async function tamper(
   pid: number,
   tampering: Tampering,
@@ -76,13 +90,13 @@ async function attached({ stderr }: ChildProcess): Promise<void> {
 const PROGRAMS = join(dirname(fileURLToPath(import.meta.url)), 'programs');
 
 export interface Affliction {
-  /** One of those in programs/afflict.mjs. */
+  /** Name of a fault defined in programs/afflict.mjs. */
   readonly affliction?: string;
-  /** Values of limits other than those of production. */
+  /** Limits to override, with values that differ from production. */
   readonly limits?: Readonly<Record<string, number>>;
 }
 
-/** A member that fails from within, or has other limits. */
+/** Returns launch options for a member with an injected internal fault or overridden limits. */
 export function afflicted({ affliction, limits = {} }: Affliction): Launch {
   const changes = otherLimits(limits);
   if (affliction === undefined) return { changes };

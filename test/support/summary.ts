@@ -1,4 +1,6 @@
-/** Service summaries for tests: complete except for what a test cares about. */
+/**
+ * Builders for service summaries in tests, with defaults for every field that a test does not set.
+ */
 
 import { evaluateHealth, type HealthInput } from '../../src/catalog/service-health.js';
 import type { ServiceSummary } from '../../src/client/index.js';

@@ -1,4 +1,4 @@
-/** In-process clusters for the tests of `npm test`. */
+/** In-process clusters for the tests that `npm test` runs. */
 import * as testing from '../../src/testing/index.js';
 import { PATIENCE_MS } from './patience.js';
 

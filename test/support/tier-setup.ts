@@ -1,7 +1,7 @@
 /**
- * Runs before each test file of the folders that may not start processes (test/tiers.mjs). It seeds
- * the property tests, and fails a test that opens a socket or starts a process against the rules of
- * its folder.
+ * Setup that runs before each test file in the tiers that may not start processes (see
+ * test/tiers.mjs). It seeds the property tests, and fails any test that opens a socket or starts a
+ * process against its tier's rules.
  */
 import childProcess from 'node:child_process';
 import dgram from 'node:dgram';
@@ -22,7 +22,10 @@ const folder = inject('folder');
 const violations: string[] = [];
 const restorers: (() => void)[] = [];
 
-/** The violation is recorded as well as thrown, because the code under test may catch it. */
+/**
+ * Replaces a method with one that throws. The violation is also recorded, because the code under
+ * test may catch the error.
+ */
 function forbid<Owner extends object>(owner: Owner, method: keyof Owner, message: string): void {
   const original = owner[method];
   owner[method] = (() => {

@@ -1,16 +1,19 @@
-/** Requests through a proxy at a steady pace, whatever becomes of those before: who answered, and what failed during what. */
+/**
+ * Open-loop HTTP load generator. It sends requests through a proxy at a fixed rate, and records
+ * which backend responded and which requests failed in which test phase.
+ */
 const PAUSE_MS = 50;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 export interface Through {
-  /** For people. */
+  /** Name of the proxy, used in failure messages. */
   readonly name: string;
   readonly port: number;
 }
 
 export class Traffic {
-  /** By what they say. */
+  /** Number of successful responses, keyed by response body. */
   readonly answers = new Map<string, number>();
   readonly failures: string[] = [];
   #isOver = false;

@@ -1,6 +1,7 @@
 /**
- * Keeps a copy of a subtree from nothing but a watch, and notes whatever a watch must never do: go back,
- * or start again without a mark. Copy and tree compared at the end show whether anything was dropped.
+ * Maintains a copy of a subtree purely from a watch, and records watch contract violations: a
+ * revision that goes backward or repeats, or a later snapshot that is not flagged as a resync.
+ * Comparing the copy with the tree at the end reveals dropped events.
  */
 import { type Client, connect, type WatchEvent } from '../../src/client/index.js';
 
@@ -10,7 +11,7 @@ export interface TreeMirrorOptions {
   readonly onEnd: (close: () => Promise<void>) => void;
 }
 
-/** Of many that share a client. */
+/** Options for a mirror that shares its client with other mirrors. */
 export interface SharedMirrorOptions {
   readonly client: Client;
   readonly path: string;
@@ -19,7 +20,7 @@ export interface SharedMirrorOptions {
 export class TreeMirror {
   readonly faults: string[] = [];
   readonly nodes = new Map<string, number>();
-  /** Snapshots after the first. */
+  /** Number of snapshots received after the first. */
   resyncs = 0;
   isLive = false;
   revision = 0;
@@ -36,7 +37,7 @@ export class TreeMirror {
     return TreeMirror.of({ client, path });
   }
 
-  /** Ends with the client. */
+  /** Starts a mirror on an existing client. It stops when the client is closed. */
   static of({ client, path }: SharedMirrorOptions): TreeMirror {
     const mirror = new TreeMirror(client);
     void mirror.#follow(path).catch((error) => mirror.faults.push(String(error)));

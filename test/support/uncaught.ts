@@ -1,4 +1,7 @@
-/** Exceptions that nobody catches, collected for as long as a test runs instead of failing it. */
+/**
+ * Collects uncaught exceptions for the duration of the current test instead of letting them fail
+ * it.
+ */
 import { onTestFinished } from 'vitest';
 
 export function collectUncaught(): readonly unknown[] {

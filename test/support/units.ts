@@ -1,6 +1,6 @@
 /**
- * The unit of cluster/systemd as processes: its command line and environment, done as systemd would, on machines that are
- * loopback addresses.
+ * Runs the systemd unit in cluster/systemd as plain processes, with the command line and
+ * environment that systemd would use. Loopback addresses stand in for separate machines.
  */
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,12 +10,12 @@ import { freeNetwork } from './loopback.js';
 import { Process } from './processes.js';
 
 const FOLDER = fileURLToPath(new URL('../../cluster/systemd/', import.meta.url));
-/** Where the machines of member.env are. */
+/** Network prefix of the machine addresses in member.env. */
 const NETWORK = '10.0.0.';
 
 export const UNIT = join(FOLDER, 'rollcall.service');
 
-/** The value of a setting that stands there once. */
+/** Returns the value of a setting that appears once in the unit file. */
 export function settingOf(name: string): string {
   const found = new RegExp(`^${name}=(.*)$`, 'm').exec(readFileSync(UNIT, 'utf8'));
   if (found === null) throw new Error(`the unit has no ${name}`);
@@ -36,7 +36,7 @@ export class Machines {
     return new Machines(addressOf(0).slice(0, -1));
   }
 
-  /** Puts that file into /etc/rollcall of every machine. */
+  /** Copies a file into /etc/rollcall of every simulated machine. */
   install(path: string, name: string): void {
     mkdirSync(this.#place('/etc/rollcall'), { recursive: true });
     copyFileSync(path, join(this.#place('/etc/rollcall'), name));
@@ -56,7 +56,7 @@ export class Machines {
     return started;
   }
 
-  /** Of a member for its clients. */
+  /** Returns the client endpoint of member `r<number>`. */
   endpointOf(number: number): string {
     return `${this.#network}${number}:8655`;
   }
@@ -71,7 +71,10 @@ export class Machines {
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  /** Of member.env with the lines of r1 written anew for this machine, as its operator does. */
+  /**
+   * Returns a machine's environment: member.env with the lines for r1 adapted to this machine, as
+   * an operator would do.
+   */
   #environmentOf(number: number): Record<string, string> {
     const given = readFileSync(join(FOLDER, 'member.env'), 'utf8')
       .replace('ROLLCALL_NAME=r1', `ROLLCALL_NAME=r${number}`)

@@ -42,7 +42,7 @@ export function useVirtualTimers(): void {
   });
 }
 
-/** The fake timers as a `Time`. `systemTime` deliberately ignores them. */
+/** Exposes the fake timers as a `Time`. `systemTime` deliberately ignores fake timers. */
 export const virtualTime: Time = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),

@@ -1,38 +1,46 @@
 /**
- * Writes at a steady rate and a ledger of what was promised about each: acknowledged, refused, or
- * unknown. Each write has a content of its own and asks for a new name, so that one that was lost and
- * one that was made twice both show.
+ * Write load generator. It writes at a fixed rate and records the outcome of each write:
+ * acknowledged, rejected or unknown. Each write has unique content and creates a new sequential
+ * node, so that both lost and duplicated writes can be detected.
  */
 import { type Client, type Consistency, isRollcallError } from '../../src/client/index.js';
 
 export interface WriteLoadOptions {
   readonly perSecond?: number;
   readonly parent?: string;
-  /** Writes go to so many folders below the parent, in turn; none: to the parent itself. */
+  /**
+   * Number of subdirectories of the parent to spread writes over, round-robin. With 0, writes go to
+   * the parent itself.
+   */
   readonly folders?: number;
   readonly timeoutMs?: number;
-  /** Contents are at least this long. */
+  /** Minimum size of each write's content, in bytes. */
   readonly bytes?: number;
 }
 
-/** What the tree holds against what was promised; all empty is as it must be. */
+/**
+ * Differences between the tree's contents and the reported write outcomes. All lists must be empty.
+ */
 export interface Discrepancies {
   readonly lost: string[];
   readonly twice: string[];
-  /** Said to be without effect, and there all the same. */
+  /** Writes that were reported as not applied but exist in the tree. */
   readonly unwanted: string[];
 }
 
-/** What falls due together shares a round of the log, as the writes of many do: one by one they kept half a core busy. */
+/**
+ * Interval at which due writes are sent together. They then share a log round, like writes from
+ * many clients; sent one by one, they used half a CPU core.
+ */
 const TICK_MS = 25;
-/** The load itself never runs away with memory. */
+/** Maximum number of in-flight writes, which bounds the generator's memory use. */
 const OPEN_MAX = 20_000;
 
 export class WriteLoad {
-  /** When each acknowledgement came, by performance.now(). */
+  /** Time of each acknowledgement, from performance.now(). */
   readonly acknowledgedAtMs: number[] = [];
   readonly failures: string[] = [];
-  /** What the written nodes stand in. */
+  /** Paths of the parent nodes that the writes go to. */
   readonly folders: readonly string[];
   readonly #client: Client;
   readonly #options: Required<WriteLoadOptions>;
@@ -69,13 +77,13 @@ export class WriteLoad {
     return this.acknowledgedAtMs.length;
   }
 
-  /** Resolves when every write has its answer. */
+  /** Stops writing, and resolves when all in-flight writes have completed. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     await Promise.all(this.#open);
   }
 
-  /** Longest time without an acknowledgement that touches the span. */
+  /** Returns the longest gap between acknowledgements that overlaps the given time range. */
   longestGapMs(fromMs: number, toMs: number): number {
     const times = [...this.acknowledgedAtMs.filter((at) => at < toMs || at === this.#last), toMs];
     let longest = 0;
@@ -86,7 +94,10 @@ export class WriteLoad {
     return longest;
   }
 
-  /** `session`: what the member that `client` reaches has applied. */
+  /**
+   * Compares the tree with the recorded outcomes. With `session` consistency, it checks the local
+   * state of the member that `client` is connected to.
+   */
   async compare(client: Client = this.#client, consistency?: Consistency): Promise<Discrepancies> {
     const seen = await this.#read(client, consistency);
     const is = (counts: (count: number) => boolean, content: string) =>

@@ -1,4 +1,4 @@
-/** What an operator looks at every day. */
+/** Grafana dashboard for an operator's daily overview of services and cluster health. */
 import { graph, now, thresholds } from './panels.mjs';
 import { callPanels, departures, outdatedCallers } from './roll-panels.mjs';
 

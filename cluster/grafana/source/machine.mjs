@@ -1,4 +1,4 @@
-/** The machine below a member, as Prometheus' node exporter sees it. */
+/** Grafana dashboard for the host that a member runs on, based on the Prometheus node exporter. */
 import { graph, ratesOf, thresholds } from './panels.mjs';
 
 const ONE = 'instance=~"$machine"';

@@ -1,4 +1,6 @@
-/** One member, from its role down to its event loop. */
+/**
+ * Grafana dashboard for a single member: Raft role, requests, clients, disk and process metrics.
+ */
 import { graph, heading, now, ratesOf, thresholds } from './panels.mjs';
 
 const ONE = 'job="rollcall", cluster=~"$cluster", instance=~"$member"';

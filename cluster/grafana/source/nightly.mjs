@@ -1,4 +1,7 @@
-/** The five questions of somebody who was woken up. */
+/**
+ * Grafana dashboard for incident response, organized around five questions for the on-call
+ * operator.
+ */
 import { graph, heading, now, table, text, thresholds } from './panels.mjs';
 import { callPanels, departures, outdatedCallers } from './roll-panels.mjs';
 

@@ -1,24 +1,28 @@
 /**
- * Panels of Grafana, from what differs between them: a title, what it says, queries, a unit. Where they stand follows from
- * their order: two a row, unless one says how wide it is. Pure.
+ * Builders for Grafana panels. Each takes only what differs between panels: title, description,
+ * queries and unit. Panels are laid out in order, two per row unless a panel sets its width. All
+ * functions are pure.
  */
 const COLUMNS = 24;
-/** Whichever the reader has chosen. */
+/** The Prometheus data source that the user has selected in the dashboard. */
 export const DATASOURCE = { type: 'prometheus', uid: '$datasource' };
 const NONE = { mode: 'absolute', steps: [{ color: 'green', value: null }] };
 
-/** PromQL for how fast counters grow. `which`: the labels that all of them have; `more`: further ones, behind a comma. */
+/**
+ * Returns a function that builds the PromQL `rate()` of a counter. `baseLabels` are the label
+ * matchers for all its queries; `extraLabels` adds further matchers and must start with a comma.
+ */
 export function ratesOf(which) {
   return (name, more = '') => `rate(${name}{${which}${more}}[$__rate_interval])`;
 }
 
-/** `levels`: from which value on a colour counts, lowest first. */
+/** Builds Grafana color thresholds from [color, minimum value] pairs, in ascending order. */
 export function thresholds(...levels) {
   const steps = levels.map(([color, value]) => ({ color, value: value ?? null }));
   return { mode: 'absolute', steps };
 }
 
-/** `queries`: [PromQL, legend]. */
+/** Builds a panel that shows Prometheus data. `queries` is a list of [PromQL, legend] pairs. */
 function queried(type, { title, says, queries, unit = 'short', levels = NONE, ...rest }) {
   const targets = queries.map(([expr, legendFormat], i) => {
     const refId = String.fromCharCode(65 + i);
@@ -38,7 +42,7 @@ function queried(type, { title, says, queries, unit = 'short', levels = NONE, ..
   };
 }
 
-/** How something went. With `levels` a line is drawn at each. */
+/** Builds a time series panel. If `levels` is set, it draws a threshold line at each level. */
 export function graph({ stacked = false, bars = false, ...panel }) {
   const custom = {
     drawStyle: bars ? 'bars' : 'line',
@@ -56,7 +60,10 @@ export function graph({ stacked = false, bars = false, ...panel }) {
   return queried('timeseries', { min: 0, ...panel, custom, options });
 }
 
-/** What something is now, in large letters. `words`: what a number means. */
+/**
+ * Builds a stat panel, which shows the current value in large type. `valueLabels` maps numeric
+ * values to display text.
+ */
 export function now({ words = {}, ...panel }) {
   const texts = Object.entries(words).map(([value, text]) => [value, { text }]);
   const mappings =
@@ -66,7 +73,7 @@ export function now({ words = {}, ...panel }) {
   return queried('stat', { width: 6, height: 5, ...panel, mappings, options });
 }
 
-/** What is so now, one series a row. */
+/** Builds a table panel of current values, with one row per series. */
 export function table(panel) {
   const made = queried('table', { ...panel, target: { format: 'table', instant: true } });
   const hidden = {
@@ -88,7 +95,7 @@ export function heading(title) {
   return { type: 'row', title, collapsed: false, panels: [], size: { w: COLUMNS, h: 1 } };
 }
 
-/** Gives each panel its place, row by row. */
+/** Assigns each panel its grid position, filling the dashboard row by row. */
 export function arranged(panels) {
   let [x, y, rowHeight] = [0, 0, 0];
   return panels.map(({ size, ...panel }, i) => {

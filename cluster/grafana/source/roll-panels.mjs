@@ -1,13 +1,17 @@
-/** Panels of the roll that are on the dashboards for day and night. */
+/** Service catalog panels shared by the daily and on-call dashboards. */
 import { graph, thresholds } from './panels.mjs';
 
 const LEFT = 'rollcall_departures_total{cluster=~"$cluster"}';
-/** Prometheus takes a count that was not there before for no increase: the first who left a service would show nowhere. */
+/**
+ * Selects departure counters that have just appeared. `increase()` ignores the first sample of a
+ * new series, so the first departure from a service would otherwise not show.
+ */
 const FIRST = `(${LEFT} unless ${LEFT} offset $__rate_interval)`;
 
 /**
- * Members count the same departures: the highest count is taken, not the sum. The suspects that
- * are being served are shown beside them.
+ * Builds the panel of departed instances, with the suspect instances that are still served. Every
+ * member counts the same departures, so the query takes the maximum over members instead of the
+ * sum.
  */
 export const departures = (panel) =>
   graph({
@@ -23,7 +27,10 @@ export const departures = (panel) =>
     stacked: true,
   });
 
-/** Each caller tells one member how its calls went: here the sum is right. */
+/**
+ * Panels for call error rate and latency. Each caller reports its call stats to only one member, so
+ * summing over members is correct here.
+ */
 export const callPanels = [
   graph({
     title: 'Calls that fail',

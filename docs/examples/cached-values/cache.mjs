@@ -1,6 +1,9 @@
 /**
- * Values that stay in this process, and are forgotten in every process as soon as one says that they have changed. Only keys travel.
- * Invariant: a value that is kept was loaded after the last word about its key that this process has heard.
+ * In-process cache with cluster-wide invalidation. When one process invalidates a key, every
+ * process evicts it. Only keys go through Rollcall, never values.
+ *
+ * Invariant: a cached value was loaded after the last invalidation of its key that this process
+ * received.
  */
 
 const KEYS_MAX = 10_000;
@@ -11,11 +14,14 @@ export class Cache {
   #load;
   #ttlMs;
   #values = new Map();
-  /** One for each key, whoever asks. */
+  /** In-flight loads by key. Concurrent callers share a single load. */
   #loads = new Map();
   #listening;
 
-  /** `load(key)` asks the database. `ttlMs`: for so long a value is kept at most, also while the cluster does not answer. */
+  /**
+   * `load(key)` reads a value from the database. `ttlMs` is the maximum time that a value stays
+   * cached, which also limits staleness while the cluster is unreachable.
+   */
   constructor(client, name, load, { ttlMs = 60_000 } = {}) {
     this.#client = client;
     this.#path = `/caches/${name}`;
@@ -28,12 +34,17 @@ export class Cache {
     const known = this.#values.get(key);
     const leftMs = known === undefined ? 0 : known.untilMs - performance.now();
     if (leftMs <= 0) return this.#loadOnce(key);
-    // Shortly before its end somebody loads it anew, by chance, so that nobody has to wait and not all do it at once.
+    // Probabilistic early refresh: shortly before the entry expires, a random request reloads it in
+    // the background. No caller has to wait, and the processes do not all reload at once.
     if (-Math.log(Math.random()) * known.loadMs >= leftMs) this.#loadOnce(key).catch(() => {});
     return known.value;
   }
 
-  /** After the change is committed. Resolves when nobody here gets the old value; the others hear it at the same time. */
+  /**
+   * Invalidates keys in all processes. Call it after the database change is committed. Once it
+   * resolves, this process no longer returns the old values; the other processes are notified at
+   * the same time.
+   */
   async invalidate(...keys) {
     this.#forget(keys);
     await this.#client.put(this.#path, JSON.stringify(keys));
@@ -44,7 +55,7 @@ export class Cache {
   }
 
   #hear(event) {
-    // At the start, and where something was missed.
+    // A snapshot arrives at startup and after missed events, so evict everything.
     if (event.type === 'snapshot') this.#forget([...this.#values.keys(), ...this.#loads.keys()]);
     if (event.type !== 'change') return;
     for (const { node } of event.changes) this.#forget(JSON.parse(Buffer.from(node.data)));
@@ -53,7 +64,8 @@ export class Cache {
   #forget(keys) {
     for (const key of keys) {
       this.#values.delete(key);
-      // Whoever waits for it gets it, but it may be old already.
+      // Discard the in-flight load too. Callers that already wait for it still get its result, but
+      // the result may be stale and is not cached.
       this.#loads.delete(key);
     }
   }

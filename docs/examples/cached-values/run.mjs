@@ -1,9 +1,12 @@
-/** Three processes, played by three clients, cache the rows of a table that one of them changes. Fails when anybody gets an old row. */
+/**
+ * Demo of cache invalidation. Three clients, standing in for three processes, cache the rows of a
+ * table while one of them changes it. Fails if a client reads a stale row.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startTestCluster } from 'rollcall/testing';
 import { Cache } from './cache.mjs';
 
-/** All of it shares this machine. */
+/** A generous timeout, because the cluster and all clients share this machine. */
 const PATIENT = { timeoutMs: 30_000 };
 const PROCESSES = 3;
 const CHANGES = 50;
@@ -15,7 +18,7 @@ function check(isRight, what) {
   if (!isRight) process.exitCode = 1;
 }
 
-/** Each row is the number of its last change. */
+/** The fake database table. The value of each row is the sequence number of its last update. */
 const rows = new Map();
 let loads = 0;
 async function load(key) {
@@ -35,7 +38,10 @@ async function readCold(caches) {
   );
 }
 
-/** All read all the time, so that loads are under way whenever a row changes. */
+/**
+ * Updates a row repeatedly while all caches read it continuously, so that every update races with
+ * in-flight loads.
+ */
 async function change(caches) {
   const [writer, ...others] = caches;
   let isOver = false;

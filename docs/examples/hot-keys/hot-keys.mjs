@@ -1,12 +1,13 @@
 /**
- * Which keys are asked for most, over all processes. Each counts one request of a hundred, drawn by chance, and shows its ten hottest keys in
- * a node that goes half a minute after its last write. Counting costs a random number a request, and a small write every ten seconds.
+ * Finds the most requested keys across all processes. Each process samples one request in a hundred
+ * at random and publishes its ten hottest keys in a TTL node that expires 30 seconds after the last
+ * write. The cost is one random number per request and one small write every ten seconds.
  */
 import { randomUUID } from 'node:crypto';
 
 const ONE_OF = 100;
 const SHOWN = 10;
-/** More than this many keys, and the rare ones are forgotten. */
+/** Maximum number of tracked keys. Above it, the least requested keys are dropped. */
 const KEYS_MAX = 1_000;
 
 const hottest = (counts) => [...counts].sort(([, a], [, b]) => b - a);
@@ -22,7 +23,7 @@ export class HotKeys {
     this.#client = client;
     this.#path = `/hot-keys/${name}/${randomUUID()}`;
     this.#ttlMs = 3 * everyMs;
-    // What the cluster does not hear now, it hears the next time.
+    // Ignore a failed write: the next interval publishes fresh counts.
     this.#timer = setInterval(() => this.show().catch(() => {}), everyMs);
   }
 
@@ -33,13 +34,13 @@ export class HotKeys {
       this.#counts = new Map(hottest(this.#counts).slice(0, KEYS_MAX / 2));
   }
 
-  /** Of the time since the last call. */
+  /** Publishes the hottest keys since the previous call, and resets the counts. */
   async show() {
     const shown = JSON.stringify(hottest(this.#counts).slice(0, SHOWN));
     this.#counts.clear();
     await this.#client.set(this.#path, shown).catch((error) => {
       if (error.code !== 'NO_NODE') throw error;
-      // At first, and after an outage that was longer than the node lives.
+      // The node is missing on the first write, and after an outage longer than its TTL.
       const options = { kind: 'ttl', ttlMs: this.#ttlMs, parents: true };
       return this.#client.create(this.#path, shown, options);
     });
@@ -47,12 +48,12 @@ export class HotKeys {
 
   async close() {
     clearInterval(this.#timer);
-    // If this fails, the node goes by itself.
+    // If the delete fails, the node expires through its TTL.
     await this.#client.delete(this.#path).catch(() => {});
   }
 }
 
-/** Of all processes together: pairs of a key and its requests, the hottest first. */
+/** Returns the hottest keys across all processes as [key, request count] pairs, hottest first. */
 export async function top(client, name) {
   const { nodes } = await client.list(`/hot-keys/${name}`, { withData: true });
   const sums = new Map();

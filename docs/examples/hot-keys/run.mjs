@@ -1,14 +1,21 @@
-/** Three processes, played by three clients, get a million requests. Two keys are asked for far more often than all others. Fails when they are not found. */
+/**
+ * Demo of hot key detection. Three clients, standing in for three processes, count a million
+ * requests in which two keys are far more frequent than the rest. Fails if those two keys are not
+ * detected.
+ */
 import { startTestCluster } from 'rollcall/testing';
 import { HotKeys, top } from './hot-keys.mjs';
 
-/** All of it shares this machine. */
+/** A generous timeout, because the cluster and all clients share this machine. */
 const PATIENT = { timeoutMs: 30_000 };
 const PROCESSES = 3;
 const REQUESTS = 1_000_000;
 const KEYS = 10_000;
 
-/** One request of ten is for `user 7`, one of twenty for `user 42`, all others are spread. */
+/**
+ * Returns the key of a request: 10% are for `user 7`, 5% for `user 42`, and the rest are spread
+ * evenly.
+ */
 function keyOf(number) {
   if (number % 10 === 0) return 'user 7';
   if (number % 20 === 1) return 'user 42';

@@ -1,12 +1,18 @@
 /**
- * A short list of jobs, and a few workers for it. A job stands below `/jobs/NAME/todo`. Who works on it has a node of his session below
- * `/jobs/NAME/claims`: if he dies, that goes, and another takes the job. Invariant: a job leaves the list only by the worker who has done it.
+ * A small job queue with a limited number of workers. Jobs are nodes under `/jobs/NAME/todo`. A
+ * worker claims a job with an ephemeral node under `/jobs/NAME/claims`. If the worker dies, its
+ * claim disappears and another worker takes the job.
+ *
+ * Invariant: only the worker that completed a job removes it from the queue.
  */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const JOBS_MAX = 10_000;
-/** A job that ends its worker each time must not end all of them. */
+/**
+ * Maximum attempts per job, so that a job that always crashes its worker cannot take down all
+ * workers.
+ */
 const TRIES_MAX = 5;
 const SESSION_MS = 2_000;
 const AGAIN_MS = 20;
@@ -19,7 +25,10 @@ export class Jobs {
   #claimed = new Set();
   #changes = new EventTarget();
 
-  /** `limit`: so many workers of all machines work at once, the others stand by. */
+  /**
+   * `limit` is the maximum number of workers active at once across all machines. The other workers
+   * stand by.
+   */
   constructor(client, name, { limit }) {
     this.#client = client;
     this.#path = `/jobs/${name}`;
@@ -31,13 +40,19 @@ export class Jobs {
     });
   }
 
-  /** How many wait or are worked on, and those that failed too often. */
+  /**
+   * The number of jobs that are waiting or running, and the list of jobs that used up their
+   * attempts.
+   */
   get state() {
     const failed = [...this.#todo.values()].filter(({ tries }) => tries >= TRIES_MAX);
     return { open: this.#todo.size - failed.length, failed: failed.map(({ job }) => job) };
   }
 
-  /** `job` says what is to be done, and where the data are: it is no place for them. */
+  /**
+   * Adds a job to the queue. `job` should describe the work and point to its data, not contain the
+   * data.
+   */
   async add(job) {
     if (this.#todo.size >= JOBS_MAX) throw new Error(`${JOBS_MAX} jobs wait already`);
     const options = { sequential: true, parents: true };
@@ -45,7 +60,8 @@ export class Jobs {
   }
 
   /**
-   * One job after the other, whenever this process has a place: until the client is closed. `signal` aborts when another may get the job.
+   * Processes jobs one at a time whenever this process holds a worker slot, until the client is
+   * closed. The handler's `signal` aborts when another worker may take over the job.
    */
   async work(make) {
     await this.#client.put(`${this.#path}/claims`, '');
@@ -53,7 +69,7 @@ export class Jobs {
       try {
         await this.#places.run(({ signal }) => this.#workAt(signal, make));
       } catch (error) {
-        // The cluster was away for too long: this process gets in line again.
+        // The session expired during a long cluster outage, so wait for a worker slot again.
         if (error.code !== 'SESSION_EXPIRED') throw error;
       }
     }
@@ -81,11 +97,11 @@ export class Jobs {
     const { job, tries } = this.#todo.get(id);
     const [todo, claim] = [`${this.#path}/todo/${id}`, `${this.#path}/claims/${id}`];
     try {
-      // Counted before it begins: the job may end its worker.
+      // Count the attempt before running the job, because the job may crash its worker.
       const begun = JSON.stringify({ job, tries: tries + 1 });
       await session.transact((t) => t.create(claim, '', { kind: 'ephemeral' }).set(todo, begun));
     } catch {
-      // Somebody else has it, and the list will say so in a moment.
+      // Another worker claimed the job first. The watch will report that shortly.
       return sleep(AGAIN_MS);
     }
     try {

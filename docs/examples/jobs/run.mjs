@@ -1,4 +1,7 @@
-/** Three workers, of which two work at once, make thirty thumbnails. One is killed in the middle of a job. Fails when a job is lost. */
+/**
+ * Demo of the job queue. Three workers, two active at a time, create thirty thumbnails. One worker
+ * is killed in the middle of a job. Fails if a job is lost.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'rollcall';
 import { start, startCluster } from '../rolling-restart/children.mjs';

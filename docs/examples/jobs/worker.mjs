@@ -1,4 +1,7 @@
-/** One of several workers. The job that is called `broken` fails each time. Arguments: endpoints, how many work at once. */
+/**
+ * Worker process of the job queue demo. The job named `broken` always fails. Arguments: the
+ * endpoints, and the maximum number of active workers.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'rollcall';
 import { Jobs } from './jobs.mjs';

@@ -1,6 +1,9 @@
 /**
- * Beside one Redis server: keeps it on the roll by its role, stands for election, follows whoever is primary.
- * It alone commands its server. What it has promised to a newer primary is not undone for an older one.
+ * Sidecar for one Redis server. It registers the server with its current role, campaigns in the
+ * leader election, and makes the server replicate from the elected primary. Only the sidecar
+ * changes the server's role. After it has fenced the server for a newer primary, it never accepts
+ * an older one.
+ *
  * Arguments: endpoints, service, id, port, number of servers.
  */
 import { once } from 'node:events';
@@ -10,7 +13,10 @@ import { healthy } from '../redis/watch.mjs';
 import { verdictOn } from './verdict.mjs';
 
 const AGAIN_MS = 50;
-/** A server that follows this address takes no writes and receives none. */
+/**
+ * A dead address. A server that replicates from it rejects client writes and receives no replicated
+ * writes.
+ */
 const NOBODY = ['127.0.0.1', 1];
 
 class Node {
@@ -20,11 +26,14 @@ class Node {
   #discovery;
   #election;
   #redis;
-  /** Fencing token of the newest election that it knows. */
+  /** Fencing token of the newest election that this sidecar has seen. */
   #promised = 0;
-  /** Whom its server follows: a token, as it names one primary. */
+  /**
+   * Fencing token of the primary that the server replicates from, or 0. A token identifies exactly
+   * one primary.
+   */
   #following = 0;
-  /** Token under which it is primary itself. */
+  /** Fencing token under which this server is the primary, or 0 if it is not the primary. */
   #leading = 0;
   #turn = Promise.resolve();
 
@@ -37,14 +46,19 @@ class Node {
     discovery.subscribe(() => this.#later(() => this.#follow()));
   }
 
-  /** Every election ends what was before it, whoever wins. */
+  /**
+   * Watches the election and fences the server at every new result. Each election deposes the
+   * previous primary, regardless of the winner.
+   */
   async heed() {
     for await (const leader of this.#election.observe()) {
       if (leader !== undefined) this.#later(() => this.#promise(leader.fencingToken));
     }
   }
 
-  /** For as long as its server answers. */
+  /**
+   * Manages the Redis server until `signal` aborts, which happens when the server stops responding.
+   */
   async serve(redis, signal) {
     this.#redis = redis;
     while (!signal.aborted) {
@@ -63,7 +77,10 @@ class Node {
     });
   }
 
-  /** Whatever its server was, it begins as a replica of nobody. */
+  /**
+   * Starts the server as a replica without a primary, regardless of its previous role, and then
+   * attaches it to the current primary.
+   */
   async #arrive() {
     const leader = await this.#election.leader();
     await this.#inTurn(() => {
@@ -73,7 +90,10 @@ class Node {
     await this.#inTurn(() => this.#follow());
   }
 
-  /** Until it leads no more, or finds that another server has more than its own. */
+  /**
+   * Campaigns and, once elected, promotes the server. Returns when leadership is lost or another
+   * server turns out to have more recent data.
+   */
   async #stand(signal) {
     const leadership = await this.#election.campaign(this.#id, { signal });
     const { fencingToken: token } = leadership;
@@ -88,7 +108,10 @@ class Node {
     }
   }
 
-  /** As soon as a majority can receive nothing from older primaries. */
+  /**
+   * Resolves with the decision whether to promote this server, as soon as a majority of servers is
+   * fenced off from older primaries.
+   */
   #verdict(token, over) {
     return new Promise((resolve) => {
       const terms = { id: this.#id, token, servers: this.#servers };
@@ -117,7 +140,10 @@ class Node {
     if (this.#redis !== undefined) await this.#detach();
   }
 
-  /** Says on the roll what it has promised and how far its server has come. */
+  /**
+   * Detaches the server from its primary, then publishes the promised fencing token and the
+   * replication position as instance tags.
+   */
   async #detach() {
     this.#leading = 0;
     this.#following = 0;
@@ -139,12 +165,15 @@ class Node {
     this.#following = this.#promised;
   }
 
-  /** What fails because the server does not answer is made up for when it does. */
+  /**
+   * Queues a task and ignores its failure. If the task fails because the server is down, the work
+   * is redone when the server is back.
+   */
   #later(act) {
     this.#inTurn(act).catch(() => undefined);
   }
 
-  /** One after another. */
+  /** Runs a task after all previously queued tasks have finished. */
   #inTurn(act) {
     const done = this.#turn.then(act);
     this.#turn = done.catch(() => undefined);

@@ -1,8 +1,8 @@
 /**
- * One Redis primary and two replicas. Under load the primary is killed, stopped for a while, killed while its
- * replicas are behind, left by a sidecar that stands still, or lost with its machine, and comes back. Prints how
- * long until another took writes, and what was lost. Fails when a confirmed write was lost, or when a caller
- * wrote to an older primary after a newer one.
+ * Demo of Redis failover with one primary and two replicas. Under load, the primary fails and then
+ * recovers in five ways: it is killed, paused, or killed while its replicas lag, its sidecar is
+ * paused, or its whole machine is lost. Prints the failover time and the number of lost writes.
+ * Fails if a confirmed write is lost, or if a client writes to an older primary after a newer one.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -20,10 +20,13 @@ const BATCH = 500;
 const READY_MS = 15_000;
 const NODE = new URL('./node.mjs', import.meta.url).pathname;
 const ENDS = ['kill', 'pause', 'behind', 'sidecar', 'machine'];
-/** How long replicas stand still before their primary dies, so that they are behind. */
+/** How long the replicas are paused before their primary is killed, so that they lag behind it. */
 const BEHIND_MS = 100;
 const MODES = ['confirmed', 'asynchronous'];
-/** A replica of nobody until it is told otherwise: it takes no writes at any moment. */
+/**
+ * Each server starts as a replica of a dead address, so that it never accepts writes until its
+ * sidecar promotes it.
+ */
 const REDIS_OPTIONS = ['--replicaof', '127.0.0.1 1', '--repl-diskless-sync-delay', '0'];
 
 const say = (text) => process.stdout.write(`${text}\n`);
@@ -47,7 +50,7 @@ function readOptions() {
   return { ends: listOf('ends', ENDS), modes: listOf('modes', MODES) };
 }
 
-/** The servers and who stands beside each. */
+/** The Redis servers of the demo, each with its sidecar process. */
 class Store {
   #endpoints;
   #places = new Map();
@@ -112,7 +115,7 @@ async function withRedis({ address, port }, act) {
   }
 }
 
-/** Resolves with the primary that all others follow. */
+/** Waits until all replicas are connected to one primary, and resolves with that primary. */
 async function settled(discovery) {
   const deadlineMs = performance.now() + READY_MS;
   while (performance.now() < deadlineMs) {
@@ -126,7 +129,10 @@ async function settled(discovery) {
   throw new Error('the servers did not find together');
 }
 
-/** What one that was primary says to a caller that does not know better. */
+/**
+ * Sends a write to the former primary, as a client with stale information would, and describes the
+ * outcome.
+ */
 async function tryOld(old) {
   const terms = { key: 'late', value: 'late', token: old.tags.token, isAsync: false };
   try {
@@ -138,7 +144,7 @@ async function tryOld(old) {
   }
 }
 
-/** Acknowledged writes that the primary does not have. */
+/** Returns the number of acknowledged writes that are missing on the primary. */
 async function lostAmong(acknowledged, primary) {
   const all = [...acknowledged];
   return withRedis(primary, async (redis) => {
@@ -163,7 +169,7 @@ async function round({ store, discovery }, { mode, how, number }) {
     await store.end(old.id, how);
     await replaced;
     const promotionMs = performance.now() - endedMs;
-    // One whose sidecar stands still has not been told, and believes that it is primary.
+    // While its sidecar is paused, the old server has not been demoted and still acts as primary.
     const before = how === 'sidecar' ? await tryOld(old) : undefined;
     await store.bringBack(old.id, how);
     const answer = before ?? (await tryOld(old));

@@ -1,9 +1,13 @@
 /**
- * Whether the one elected may be primary. A write counts when two of three servers have it, so of any two that
- * have promised to take no more from older primaries one has it, and the one that is furthest has all of them.
+ * Decides whether the election winner may become the Redis primary. A write is confirmed once two
+ * of the three servers have it. Among any two servers that are fenced off from older primaries, at
+ * least one has each confirmed write, so the most up-to-date one has them all.
  */
 
-/** What it holds came from the primary with token `held`, up to `offset` in that one's stream. */
+/**
+ * Returns a server's replication position. Its data came from the primary with token `held`, up to
+ * `offset` in that primary's replication stream.
+ */
 function positionOf({ tags }) {
   return { held: Number(tags.held), offset: Number(tags.offset) };
 }
@@ -12,12 +16,16 @@ function isFurther(one, other) {
   return one.held === other.held ? one.offset > other.offset : one.held > other.held;
 }
 
-/** `lead`, `yield` to another that has more, or `wait` for more promises. */
+/**
+ * Returns `lead` if this server may become primary, `yield` if another server has more recent data,
+ * or `wait` if too few servers are fenced yet.
+ */
 export function verdictOn(instances, { id, token, servers }) {
   const promised = instances.filter(
     ({ state, tags }) => state === 'UP' && tags.promised === `${token}`,
   );
-  // An empty server has forgotten what it once confirmed: it counts only where nobody ever wrote.
+  // An empty server has lost the writes that it once confirmed, so it counts toward the majority
+  // only if no server has any data.
   const filled = promised.filter(({ tags }) => tags.held !== '0');
   const isFirst = promised.length === servers && filled.length === 0;
   if (!isFirst && filled.length <= servers / 2) return 'wait';

@@ -1,6 +1,7 @@
 /**
- * Callers: writes to `role: primary`, reads from `role: replica`. A write carries the token under which its
- * primary was elected, and counts when a majority of the servers has it, or, asynchronously, when the primary has.
+ * Client load for the failover demo: writes go to `role: primary` and reads to `role: replica`.
+ * Each write carries the fencing token of its primary. A write is acknowledged when a majority of
+ * servers has it or, in asynchronous mode, when the primary has it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from '../redis/resp.mjs';
@@ -9,11 +10,14 @@ const RETRY_MS = 2;
 const WAIT_MS = 300;
 const CALL_MS = 1_000;
 
-/** What a primary of another token refuses. */
+/** Lua script that performs a write only if its fencing token matches that of the primary. */
 const WRITE = `if redis.call('GET', 'token') ~= ARGV[1] then return redis.error_reply('FENCED') end
 return redis.call('SET', KEYS[1], ARGV[2])`;
 
-/** How many replicas have it; 0 by a server that is nobody's primary any more. */
+/**
+ * Performs a fenced write and returns the number of replicas that confirmed it. A server that has
+ * lost its replicas returns 0.
+ */
 export async function write(redis, { key, value, token, isAsync }) {
   const written = redis.call(['EVAL', WRITE, 1, key, token, value], CALL_MS);
   const confirmed = isAsync ? undefined : redis.call(['WAIT', 1, WAIT_MS], CALL_MS);
@@ -22,9 +26,11 @@ export async function write(redis, { key, value, token, isAsync }) {
 }
 
 export class Writers {
-  /** By key: value and token. */
+  /** The value of each acknowledged write, by key. The value includes the fencing token. */
   acknowledged = new Map();
-  /** Acknowledged under a token after a later one was acknowledged. */
+  /**
+   * Number of writes that an older primary acknowledged after a newer primary had acknowledged one.
+   */
   late = 0;
   unacknowledged = 0;
   reads = 0;
@@ -35,7 +41,7 @@ export class Writers {
   #newest = 0;
   #latest;
   #waiting = [];
-  /** Of each writer, by instance. */
+  /** One connection pool per writer, each keyed by instance ID. */
   #pools = [];
   #listening;
 
@@ -45,7 +51,7 @@ export class Writers {
     this.#listening = discovery.subscribe(() => this.#retire());
   }
 
-  /** Until `stop`. */
+  /** Runs `count` writers and one reader until `stop` is called. */
   async run(count, prefix) {
     const writers = Array.from({ length: count }, (_, i) => this.#write(`${prefix}-${i}`));
     await Promise.all([...writers, this.#read()]);
@@ -56,19 +62,25 @@ export class Writers {
     this.#listening[Symbol.dispose]();
   }
 
-  /** Resolves with the first acknowledgement by another primary than that with `token`. */
+  /** Resolves when a primary with a fencing token other than `token` first acknowledges a write. */
   after(token) {
     return new Promise((resolve) => this.#waiting.push({ token, resolve }));
   }
 
-  /** Two may be on the roll, one of which has not noticed: the token says which. */
+  /**
+   * Picks the primary with the highest fencing token. A deposed primary may still be registered as
+   * primary.
+   */
   #primary() {
     const tokens = this.#discovery.instances.map(({ tags }) => Number(tags.token ?? 0));
     const token = `${Math.max(...tokens)}`;
     return this.#discovery.pick({ role: 'primary', tags: { token } });
   }
 
-  /** Nobody waits for an answer of one that is primary no more. */
+  /**
+   * Closes connections to servers that are no longer primary, so that no writer waits for their
+   * responses.
+   */
   #retire() {
     const { instances } = this.#discovery;
     const up = instances.filter(({ state, tags }) => state === 'UP' && tags.role === 'primary');

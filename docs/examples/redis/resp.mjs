@@ -1,8 +1,14 @@
-/** One connection to a Redis server, in RESP2: commands in, replies out, in order. No reconnecting. */
+/**
+ * Minimal Redis client: a single RESP2 connection with pipelined commands and in-order replies. It
+ * does not reconnect.
+ */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 
-/** The reply that begins at `at`, and where it ends; undefined when it is not all there yet. */
+/**
+ * Parses the reply that starts at `offset`. Returns its value and end offset, or undefined if the
+ * reply is incomplete.
+ */
 function parse(text, at) {
   const lineEnd = text.indexOf('\r\n', at);
   if (lineEnd < 0) return undefined;
@@ -37,7 +43,7 @@ export class Redis {
   #waiting = [];
   #text = '';
   #isClosed = false;
-  /** Resolves when the connection is gone, whoever ended it. */
+  /** Resolves when either side has closed the connection. */
   closed;
 
   constructor(socket) {
@@ -56,7 +62,10 @@ export class Redis {
     return new Redis(socket);
   }
 
-  /** An error that the server answers rejects; one that does not answer in time ends the connection. */
+  /**
+   * Sends a command and resolves with the reply. Rejects on an error reply. Closes the connection
+   * if the server does not reply in time.
+   */
   call(args, timeoutMs = 2_000) {
     if (this.#isClosed) return Promise.reject(new Error('connection lost'));
     const parts = args.map((arg) => `$${Buffer.byteLength(`${arg}`)}\r\n${arg}\r\n`);

@@ -1,4 +1,7 @@
-/** Real Redis servers on free ports, in memory alone. None outlives the process that started it. */
+/**
+ * Starts real Redis servers on free ports, without persistence. Each server is killed when its
+ * parent process exits.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -13,7 +16,10 @@ const POLL_MS = 5;
 const TRIES_MAX = 5;
 const AGAIN_MS = 200;
 
-/** What is not installed; undefined when nothing is missing. */
+/**
+ * Returns a message that lists the required tools that are not installed, or undefined if none is
+ * missing.
+ */
 export function missingForRedis() {
   const tools = { 'redis-server': 'redis-server', setpriv: 'util-linux' };
   const missing = Object.keys(tools).filter((tool) => spawnSync(tool, ['--version']).error);
@@ -41,7 +47,10 @@ export class RedisServer {
     this.#options = options;
   }
 
-  /** On another port when the one that was free is not any more. */
+  /**
+   * Starts a server on a free port. Retries on another port if the chosen one is taken in the
+   * meantime.
+   */
   static async start(options = []) {
     for (let tries = 1; tries <= TRIES_MAX; tries++) {
       const server = new RedisServer(await freePort(), options);
@@ -50,7 +59,7 @@ export class RedisServer {
     throw new Error(`no Redis on any of ${TRIES_MAX} ports`);
   }
 
-  /** On the same port as before, with nothing in it; resolves when it answers. */
+  /** Restarts the server, empty, on the same port. Resolves when it responds. */
   async start() {
     for (let tries = 1; tries <= TRIES_MAX; tries++) {
       if (await this.#startOnce()) return;
@@ -59,7 +68,7 @@ export class RedisServer {
     throw new Error(`no Redis on port ${this.port}`);
   }
 
-  /** As by SIGSTOP or SIGCONT, or another that it survives. */
+  /** Sends the server a signal that does not terminate it, such as SIGSTOP or SIGCONT. */
   signal(name) {
     this.#child.kill(name);
   }
@@ -69,10 +78,14 @@ export class RedisServer {
     await this.#ended;
   }
 
-  /** Whether it is this one that answers: who finds its port taken ends. */
+  /**
+   * Spawns the server and returns whether that process is the one that responds on the port. Redis
+   * exits if its port is taken.
+   */
   async #startOnce() {
     const memoryOnly = ['--save', '', '--appendonly', 'no', '--bind', '127.0.0.1'];
-    // A replica writes down what its primary sends it, wherever it stands.
+    // Use a temporary working directory, because a replica writes the snapshot from its primary
+    // there even without persistence.
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-redis-'));
     const own = ['--port', `${this.port}`, '--dir', folder, ...memoryOnly, ...this.#options];
     const args = ['--pdeathsig', 'KILL', 'redis-server', ...own];
@@ -91,7 +104,7 @@ export class RedisServer {
     return false;
   }
 
-  /** Of whoever answers on its port. */
+  /** Returns the PID of the Redis server that responds on this port, or undefined if none does. */
   async #processId() {
     try {
       const redis = await Redis.connect(this.port);

@@ -1,4 +1,4 @@
-/** Whether a Redis server answers: a connection that is kept, and a PING on it every now and then. */
+/** Health check for a Redis server: keeps a connection open and sends PING on it periodically. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from './resp.mjs';
 
@@ -6,7 +6,7 @@ const PING_MS = 100;
 const PING_TIMEOUT_MS = 500;
 const RETRY_MS = 20;
 
-/** A connection that has answered PING. */
+/** Retries until a new connection gets a reply to PING, and returns that connection. */
 async function connected(port) {
   for (;;) {
     try {
@@ -19,7 +19,10 @@ async function connected(port) {
   }
 }
 
-/** A server that is killed closes its connection: that is known at once. One that hangs misses a PING. */
+/**
+ * Pings until the server fails. A killed server is detected immediately by its closed connection,
+ * and a hung server by a PING timeout.
+ */
 async function keepPinging(redis) {
   try {
     for (;;) {
@@ -31,7 +34,10 @@ async function keepPinging(redis) {
   }
 }
 
-/** Each connection that answers, and a signal that aborts when it does not any more. Never ends. */
+/**
+ * Yields each healthy connection, with a signal that aborts when the server stops responding.
+ * Reconnects forever.
+ */
 export async function* healthy(port) {
   for (;;) {
     const redis = await connected(port);

@@ -1,4 +1,7 @@
-/** The service of this example, with text for messages: what it sends is not the point. */
+/**
+ * The gRPC echo service of this example. It uses plain text messages, because the payload is
+ * irrelevant here.
+ */
 const text = {
   requestSerialize: (value) => Buffer.from(value),
   requestDeserialize: (bytes) => bytes.toString(),

@@ -1,7 +1,9 @@
 /**
- * gRPC servers, restarted one after another under load. Three kinds of callers: one channel to the service by name, which
- * is all that most programs need; and with a channel to every server, `discovery.run`, which may try again elsewhere, and
- * one that never does.
+ * Demo of a rolling restart of gRPC servers under load, with three kinds of client:
+ *
+ * - A single channel to the service by name, which is all that most programs need.
+ * - One channel per server, with `discovery.run`, which can retry on another server.
+ * - One channel per server, without retries.
  */
 import { fileURLToPath } from 'node:url';
 import { credentials, makeGenericClientConstructor } from '@grpc/grpc-js';
@@ -12,9 +14,15 @@ import { ECHO } from './echo.mjs';
 const Caller = makeGenericClientConstructor(ECHO, 'example.Echo');
 const DEADLINE_MS = 5_000;
 
-/** A channel to each server on the roll; that of one that is gone is closed after its last call. */
+/**
+ * Keeps one channel per registered server. The channel of a deregistered server is closed after its
+ * last call finishes.
+ */
 class Channels {
-  /** By id: the caller, its calls under way, and whether its server is gone. */
+  /**
+   * By instance ID: the gRPC client, its number of in-flight calls, and whether its server has
+   * deregistered.
+   */
   #open = new Map();
 
   constructor(discovery) {
@@ -53,7 +61,10 @@ class Channels {
     this.#closeUnused(channel);
   }
 
-  /** Closing a channel fails the calls that wait in it. */
+  /**
+   * Closes the channel of a deregistered server only when it is idle, because closing a channel
+   * fails its pending calls.
+   */
   #closeUnused({ caller, calls, isGone }) {
     if (isGone && calls === 0) caller.close();
   }

@@ -1,4 +1,4 @@
-/** A gRPC service that loses no call when it is restarted. Arguments: endpoints, service. */
+/** A gRPC server that drops no calls during a restart. Arguments: endpoints, service. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Server } from '@grpc/grpc-js';
 import { connect } from 'rollcall';
@@ -8,7 +8,8 @@ import { ECHO } from './echo.mjs';
 const [endpoints, service] = process.argv.slice(2);
 const server = new Server();
 
-// Work: most of it short, some of it longer than callers take to hear that a server leaves.
+// Simulated work. Most calls are short, but some outlast the time that callers need to learn that a
+// server is shutting down.
 server.addService(ECHO, {
   echo: async ({ request }, done) => {
     await sleep(Math.random() < 0.02 ? 400 : 2 + Math.random() * 8);

@@ -1,6 +1,7 @@
 /**
- * Fastify servers, restarted one after another under load. Two kinds of callers: `discovery.run`, which
- * may try again elsewhere, and a keep-alive agent on what was picked, which never does.
+ * Demo of a rolling restart of Fastify servers under load, with two kinds of client:
+ * `discovery.run`, which can retry on another server, and a keep-alive agent on the picked
+ * instance, which never retries.
  */
 import { once } from 'node:events';
 import { Agent, get } from 'node:http';

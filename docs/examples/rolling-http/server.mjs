@@ -1,4 +1,4 @@
-/** A Fastify service that loses no request when it is restarted. Arguments: endpoints, service. */
+/** A Fastify server that drops no requests during a restart. Arguments: endpoints, service. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import Fastify from 'fastify';
 import { connect } from 'rollcall';
@@ -7,7 +7,8 @@ import { serve } from 'rollcall/servers';
 const [endpoints, service] = process.argv.slice(2);
 const app = Fastify();
 
-// Work: most of it short, some of it longer than callers take to hear that a server leaves.
+// Simulated work. Most requests are short, but some outlast the time that callers need to learn
+// that a server is shutting down.
 app.get('/', async () => {
   await sleep(Math.random() < 0.02 ? 400 : 2 + Math.random() * 8);
   return { pid: process.pid };

@@ -1,11 +1,11 @@
-/** Programs of an example as child processes: none outlives the process that started it. */
+/** Runs the programs of an example as child processes that exit when their parent does. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 
 const END_WITH_PARENT = new URL('./end-with-parent.mjs', import.meta.url).href;
 
-/** Resolves with the child and the first line that it printed. */
+/** Starts a program and resolves with the child process and its first line of output. */
 export async function start(program, args = []) {
   const child = spawn(process.execPath, ['--import', END_WITH_PARENT, program, ...args], {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
@@ -21,7 +21,7 @@ export async function start(program, args = []) {
   return { child, line, ended };
 }
 
-/** A cluster, and its endpoints. */
+/** Starts a test cluster in a child process. Returns its endpoints and a function that stops it. */
 export async function startCluster() {
   const program = new URL('./cluster.mjs', import.meta.url).pathname;
   const { child, line, ended } = await start(program);

@@ -1,4 +1,7 @@
-/** Three members in a process of their own, so that neither callers nor servers share a turn with them. */
+/**
+ * Runs a three-member cluster in its own process, so that it does not share an event loop with the
+ * clients or servers.
+ */
 import { startTestCluster } from 'rollcall/testing';
 
 const cluster = await startTestCluster();

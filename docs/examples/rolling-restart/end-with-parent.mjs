@@ -1,3 +1,6 @@
-/** Loaded into every child: one whose parent is gone ends, and the wait for that keeps no child alive. */
+/**
+ * Preloaded into every child process to make it exit when its parent is gone. The IPC channel is
+ * unreferenced so that it does not keep the child alive.
+ */
 process.once('disconnect', () => process.exit(1));
 process.channel?.unref();

@@ -1,6 +1,7 @@
 /**
- * What both examples of a rolling restart do: a cluster, servers, callers at a steady rate, every server
- * restarted in turn under that load, and the count. Fails when a request failed.
+ * Shared driver of the two rolling restart examples. It starts a cluster and servers, sends
+ * requests at a constant rate, restarts each server in turn under that load, and prints request
+ * counts. Fails if any request failed.
  */
 import { resolve } from 'node:path';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
@@ -29,7 +30,10 @@ function readOptions() {
   return { ...Object.fromEntries(numbers), program, args };
 }
 
-/** So many requests a second, by each kind of caller in turn; resolves when the last is answered. */
+/**
+ * Sends `rate` requests per second, round-robin over the callers, until `signal` aborts. Resolves
+ * when the last request has finished.
+ */
 async function load(callers, rate, signal) {
   const underWay = new Set();
   const startMs = performance.now();
@@ -42,13 +46,16 @@ async function load(callers, rate, signal) {
       underWay.add(asked);
     }
     await sleep(TICK_MS);
-    // What has arrived is read first, as by a program whose requests arrive themselves.
+    // Yield to the event loop, so that pending I/O is handled before the next requests, as in a
+    // program driven by incoming requests.
     await turn();
   }
   await Promise.all(underWay);
 }
 
-/** Restarts while callers ask; the callers' counts. */
+/**
+ * Restarts the servers while the callers send requests. Returns the request stats of each caller.
+ */
 async function restartUnderLoad({ fleet, discovery, roll, makeCallers, seconds, rounds, rate }) {
   const { callers, close } = makeCallers(discovery, roll);
   const counted = callers.map(({ name, ask }) => ({ tally: new Tally(name), ask }));
@@ -75,15 +82,19 @@ function report({ restarts, endings }, tallies) {
   if (failures > 0) process.exitCode = 1;
 }
 
-/** The user's own ends as its framework likes: Nest sends itself the signal once more. */
+/**
+ * Creates the fleet of servers. A user-supplied program may also exit by SIGTERM, because
+ * frameworks such as NestJS re-raise the signal after shutdown.
+ */
 function fleetOf({ program, args }, ours, given) {
   if (program === undefined) return new Fleet(ours, given, [0]);
   return new Fleet(resolve(program), [...given, ...args], [0, 'SIGTERM']);
 }
 
 /**
- * `program` runs one server, unless the command line names another. `makeCallers(discovery, roll)` answers `callers`, each a name and what asks once,
- * and what closes them.
+ * Runs a rolling restart example. `program` is the server script, unless the command line names
+ * another. `makeCallers(discovery, client)` returns `callers`, each with a name and an `ask`
+ * function that sends one request, and a `close` function.
  */
 export async function runExample({ service, program, makeCallers }) {
   const options = readOptions();

@@ -1,8 +1,11 @@
-/** Servers that are restarted one after another: each is asked to end, and the next begins when it is up again. */
+/**
+ * A fleet of server processes for a rolling restart. Each server is shut down with SIGTERM, and the
+ * next one follows once it is up again.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { start } from './children.mjs';
 
-/** A server that has not ended by then never will. */
+/** Shutdown timeout. A server that has not exited by then is considered hung. */
 const END_MS_MAX = 30_000;
 
 export class Fleet {
@@ -11,10 +14,10 @@ export class Fleet {
   #args;
   #ends;
   restarts = 0;
-  /** How long each took to end, milliseconds. */
+  /** Duration of each server shutdown, in milliseconds. */
   endings = [];
 
-  /** `ends`: exit codes and signals with which a server may end. */
+  /** `allowedExits` lists the exit codes and signals that count as a graceful shutdown. */
   constructor(program, args, ends) {
     this.#program = program;
     this.#args = args;
@@ -26,7 +29,10 @@ export class Fleet {
     this.#servers = await Promise.all(all);
   }
 
-  /** Round after round until it aborts; so many rounds are gone through in any case. */
+  /**
+   * Restarts the servers one by one until `signal` aborts, but completes at least `rounds` full
+   * rounds.
+   */
   async roll(rounds, signal) {
     for (let i = 0; i < this.#servers.length * rounds || !signal.aborted; i++) {
       await this.#restart(i % this.#servers.length);
@@ -51,7 +57,7 @@ export class Fleet {
     const startMs = performance.now();
     child.kill('SIGTERM');
     const how = await Promise.race([ended, sleep(END_MS_MAX, 'no end', { ref: false })]);
-    // By itself: nothing of it was open any more.
+    // The server must exit on its own, which shows that it left no handles open.
     if (!this.#ends.includes(how)) throw new Error(`a server ended with ${how}, not by itself`);
     this.endings.push(performance.now() - startMs);
   }

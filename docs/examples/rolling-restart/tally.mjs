@@ -1,12 +1,12 @@
-/** Requests of one kind of caller: how many, how they failed, how long they took. */
+/** Request statistics for one kind of caller: counts, failure reasons and latencies. */
 
 export class Tally {
   name;
   requests = 0;
   failures = 0;
-  /** Tries beyond the first. */
+  /** Number of attempts beyond the first of each request. */
   retries = 0;
-  /** By message. */
+  /** Number of failures by error message. */
   reasons = new Map();
   #latenciesMs = [];
 
@@ -14,7 +14,10 @@ export class Tally {
     this.name = name;
   }
 
-  /** `ask` is given what counts a try. */
+  /**
+   * Runs one request and records its result. `sendRequest` receives a callback to call once per
+   * attempt.
+   */
   async count(ask) {
     this.requests++;
     let tries = 0;

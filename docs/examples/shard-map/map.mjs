@@ -1,7 +1,10 @@
 /**
- * Who owns which shard. Below `/shards/NAME` the node `rules` says which keys belong together, `wanted/SHARD` which server is to own a
- * shard and who has a copy, and `owned/SHARD` who does own it, with the token under which it writes. Everybody follows all of it, so that a
- * look at the map asks nobody.
+ * A shard map that records which server owns each shard. Every process watches the whole map, so
+ * lookups are local. The nodes under `/shards/NAME` are:
+ *
+ * - `rules`: how keys map to shards.
+ * - `wanted/SHARD`: the desired owner and the replicas.
+ * - `owned/SHARD`: the actual owner, and the fencing token for its writes.
  */
 import { checked, shardOf, shardsOf } from './rules.mjs';
 
@@ -23,14 +26,20 @@ export class ShardMap {
     });
   }
 
-  /** Once, for all. `placeOf(shard)` is `{ owner, replicas }`. */
+  /**
+   * Creates the shard map. Call it once for the whole cluster. `getPlacement(shard)` returns
+   * `{ owner, replicas }`.
+   */
   async create(rules, placeOf) {
     const shards = shardsOf(checked(rules));
     await this.#put('rules', rules);
     await Promise.all(shards.map((shard) => this.move(shard, placeOf(shard))));
   }
 
-  /** By hand. The present owner hands the shard over once it has finished with it. */
+  /**
+   * Reassigns a shard manually. The current owner hands the shard over after it has finished its
+   * work on it.
+   */
   async move(shard, { owner, replicas = [] }) {
     await this.#put(`wanted/${shard}`, { owner, replicas });
   }
@@ -39,19 +48,23 @@ export class ShardMap {
     return shardOf(this.#rules, key);
   }
 
-  /** For writes: `{ owner, token }`; undefined while nobody has ever taken the shard. */
+  /**
+   * Returns the `{ owner, token }` to use for writes, or undefined if the shard has never had an
+   * owner.
+   */
   ownerOf(shard) {
     return this.#owned.get(shard);
   }
 
-  /** Servers for reads that may be a little old. */
+  /** Returns the replica servers of a shard, for reads that may be slightly stale. */
   replicasOf(shard) {
     return this.#wanted.get(shard).replicas;
   }
 
   /**
-   * This process owns from now on what it is wanted for. `take(shard, token)` makes it ready, and `leave(shard)` finishes: only then may
-   * the next one take it.
+   * Makes this process own every shard that is assigned to `id`, from now on. `take(shard, token)`
+   * prepares a shard. `leave(shard)` releases it, and the next owner can take the shard only after
+   * `leave` has finished.
    */
   serve(id, { take, leave }) {
     const ends = new Map();
@@ -92,7 +105,8 @@ export class ShardMap {
     const value = JSON.parse(Buffer.from(data));
     if (kind === 'rules') this.#rules = checked(value);
     if (kind === 'wanted') this.#wanted.set(shard, value);
-    // One that stood still may say last that it owns the shard: the higher token is the newer owner's.
+    // A former owner that was paused may write its claim after the new owner did. The claim with
+    // the higher fencing token wins.
     const isNewer = value.token > (this.#owned.get(shard)?.token ?? 0);
     if (kind === 'owned' && isNewer) this.#owned.set(shard, value);
   }

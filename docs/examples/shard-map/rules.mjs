@@ -1,10 +1,13 @@
 /**
- * From a key to its shard: pure. The rules, each of which may be left out, are looked at in this order:
- * `pins` names shards for single keys, `ranges` for all keys from a certain one on, and `slots` spreads the others by a hash.
+ * Pure functions that map a key to its shard. There are three kinds of rule, all optional, applied
+ * in this order: `pins` assigns individual keys, `ranges` assigns all keys from a start key onward,
+ * and `slots` distributes the remaining keys by hash.
  */
 import { createHash } from 'node:crypto';
 
-/** Throws unless every key has exactly one shard. */
+/**
+ * Validates and normalizes the sharding rules. Throws unless every key maps to exactly one shard.
+ */
 export function checked({ pins = {}, ranges = [], slots = 0 }) {
   const starts = ranges.map(([from]) => from);
   const overlap = starts.find((from, i) => i > 0 && from <= starts[i - 1]);
@@ -23,7 +26,10 @@ export function shardOf({ pins, ranges, slots }, key) {
   return pins.get(name) ?? ranges.findLast(([from]) => from <= name)?.[1] ?? slotOf(name, slots);
 }
 
-/** The same in every process and for ever, unlike a number of servers. */
+/**
+ * Hashes a key to one of a fixed number of slots. The result is the same in every process and does
+ * not change when servers are added or removed.
+ */
 function slotOf(name, slots) {
   return `slot-${createHash('sha256').update(name).digest().readUInt32BE() % slots}`;
 }

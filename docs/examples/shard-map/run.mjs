@@ -1,16 +1,20 @@
 /**
- * Three servers own the shards of a table. While a caller writes, every shard moves to another server, and the old owner's last write comes
- * late. Fails when a row is lost, or when a late write is taken.
+ * Demo of shard migration. Three servers own the shards of a table. While a client writes, every
+ * shard moves to another server, and each former owner then attempts a delayed write. Fails if a
+ * row is lost or a delayed write is accepted.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startTestCluster } from 'rollcall/testing';
 import { ShardMap } from './map.mjs';
 import { checked, shardsOf } from './rules.mjs';
 
-/** All of it shares this machine. */
+/** A generous timeout, because the cluster and all clients share this machine. */
 const PATIENT = { timeoutMs: 30_000 };
 const SERVERS = ['db-a', 'db-b', 'db-c'];
-/** The customer 4711 has a shard of his own, orders from 2026 on have one a year, all other keys are spread. */
+/**
+ * Customer 4711 has a dedicated shard, orders from 2026 onward have one shard per year, and all
+ * other keys are hashed to slots.
+ */
 const RULES = {
   pins: { 4711: 'vip' },
   ranges: [
@@ -27,7 +31,10 @@ function check(isRight, what) {
   if (!isRight) process.exitCode = 1;
 }
 
-/** Where the rows lie. It alone can refuse a late write. */
+/**
+ * The storage that holds the rows. Only the storage can reject a former owner's delayed write, by
+ * checking its fencing token.
+ */
 class Store {
   #newest = new Map();
   rows = new Map();
@@ -41,7 +48,7 @@ class Store {
 
 class Server {
   #store;
-  /** By shard, the token under which it may write. */
+  /** The fencing token for each shard that this server owns. */
   tokens = new Map();
 
   constructor(id, { map, store }) {
@@ -58,13 +65,16 @@ class Server {
     this.#store.write({ shard, token }, key, row);
   }
 
-  /** Also of shards of which it is only a replica. */
+  /** Reads a row from a shard that this server owns or replicates. */
   read(key) {
     return this.#store.rows.get(key);
   }
 }
 
-/** As a caller does: whoever is asked for a shard that has moved away says so, and the map will know soon. */
+/**
+ * Writes as a client would. A server rejects a write to a shard that has moved, so the client
+ * retries until its shard map has caught up.
+ */
 async function write({ map, servers }, key, row) {
   for (;;) {
     const shard = map.shardOf(key);
@@ -98,7 +108,7 @@ const ownerOf = (shard) => servers.get(placeOf(0)(shard).owner);
 const old = shards.map((shard) => ({ shard, token: ownerOf(shard).tokens.get(shard) }));
 const written = new Map();
 let longestMs = 0;
-/** The new owner of each has taken it, as far as the caller knows. */
+/** Returns whether the client's shard map shows a new owner for every shard. */
 const isMoved = () => old.every(({ shard, token }) => map.ownerOf(shard).token > token);
 const moves = shards.map((shard) => map.move(shard, placeOf(1)(shard)));
 for (let number = 1; number < 1000 || !isMoved(); number++) {

@@ -1,4 +1,7 @@
-/** A caller of the cache: each key at the shard that the ring gives it, one connection a shard. */
+/**
+ * Client of the sharded cache. It routes each key to a shard by ring hash and keeps one connection
+ * per shard.
+ */
 import { connect } from 'rollcall';
 import { Redis } from '../redis/resp.mjs';
 
@@ -26,7 +29,7 @@ export class Caller {
     return new Map(keys.map((key) => [key, this.ownerOf(key)]));
   }
 
-  /** Resolves when `key` is at a shard for which `isThere` holds. */
+  /** Resolves once `key` maps to a shard whose ID satisfies the predicate. */
   async until(key, isThere) {
     if (isThere(this.ownerOf(key))) return;
     await new Promise((resolve) => {
@@ -38,7 +41,10 @@ export class Caller {
     });
   }
 
-  /** Of a cache: what cannot be read is a miss, and `failed` says which. */
+  /**
+   * Reads a key. As usual for a cache, a failed read counts as a miss; `failed` distinguishes it
+   * from an absent key.
+   */
   async get(key) {
     try {
       const value = await (await this.#shardOf(key)).call(['GET', key]);
@@ -52,7 +58,7 @@ export class Caller {
     await (await this.#shardOf(key)).call(['SET', key, value]);
   }
 
-  /** `ask` for each, some at once. */
+  /** Calls `request` for every key, in concurrent batches, and returns the results in order. */
   async all(keys, ask) {
     const answers = [];
     for (let i = 0; i < keys.length; i += BATCH) {

@@ -1,6 +1,7 @@
 /**
- * A cache over Redis servers: keys placed by ring hash, one shard killed and started again. Prints what moved,
- * how soon, and what was lost. Fails when a key of another shard moved or was lost.
+ * Demo of a cache sharded over Redis servers by ring hash. One shard is killed and restarted.
+ * Prints how many keys moved, how quickly, and how many were lost. Fails if a key on any other
+ * shard moved or was lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -25,7 +26,10 @@ function readOptions() {
 const say = (text) => process.stdout.write(`${text}\n`);
 const percent = (part, whole) => `${((100 * part) / whole).toFixed(1)} %`;
 
-/** Keys whose owner is another, and of them those that were not at `shard`. */
+/**
+ * Returns the keys whose owner changed (`moved`), and those among them that moved neither from nor
+ * to `shard` (`foreign`).
+ */
 function movement(before, after, shard) {
   const moved = [...before.keys()].filter((key) => before.get(key) !== after.get(key));
   const foreign = moved.filter((key) => before.get(key) !== shard && after.get(key) !== shard);
@@ -38,7 +42,9 @@ function countBy(keys, nameOf) {
   return [...counts].sort().map(([name, count]) => `${name} ${count}`);
 }
 
-/** Milliseconds from the call of `act` until the last caller picks as wanted. */
+/**
+ * Runs `action` and returns the milliseconds until every caller maps the key to the expected shard.
+ */
 async function timeUntil(callers, { key, isThere }, act) {
   const startMs = performance.now();
   const seen = callers.map((caller) => caller.until(key, isThere));
@@ -46,7 +52,10 @@ async function timeUntil(callers, { key, isThere }, act) {
   return performance.now() - startMs;
 }
 
-/** One reads on meanwhile, a key at a time; how many of its requests failed. */
+/**
+ * Runs `work` while one caller reads keys one at a time. Returns the number of failed reads and the
+ * result of `work`.
+ */
 async function readWhile(caller, keys, work) {
   let failed = 0;
   let isOver = false;
@@ -63,7 +72,10 @@ async function readWhile(caller, keys, work) {
   return { failed, result };
 }
 
-/** Reads all, and puts back what is missing, as a cache does. */
+/**
+ * Reads all keys and writes back the missing ones, as a cache client does. Returns the missing
+ * keys.
+ */
 async function missesOf(caller, keys) {
   const answers = await caller.all(keys, (key) => caller.get(key));
   const missing = keys.filter((_, i) => answers[i].value === null);

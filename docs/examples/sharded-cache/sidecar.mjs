@@ -1,4 +1,7 @@
-/** Puts the Redis server beside it on the roll: UP while it answers. Arguments: endpoints, service, id, port. */
+/**
+ * Sidecar that registers a Redis server and keeps its state UP while it responds to PING.
+ * Arguments: endpoints, service, id, port.
+ */
 import { once } from 'node:events';
 import { connect } from 'rollcall';
 import { healthy } from '../redis/watch.mjs';

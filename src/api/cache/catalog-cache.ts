@@ -1,6 +1,7 @@
 /**
- * The roll for doors whose callers ask again and again, filled by this member's tree. Who asks for a service, or for all of them, is
- * shown a set that a watch keeps true, for as long as he comes back; so a thousand questions cost the tree nothing.
+ * Catalog cache for protocols whose clients poll or use blocking queries. Each requested service,
+ * or the whole catalog, is a materialized view that a watch on this member's tree keeps up to date
+ * while clients keep reading it, so repeated queries do not touch the tree.
  */
 
 import type { RollPort, RollSet, RollWait, RollWhole } from '../../catalog/catalog-reader.js';
@@ -24,9 +25,11 @@ interface RollsContext extends CallContext {
   readonly pulse: Pulse;
 }
 
-/** How often it is looked whose reader has not come back. */
+/** Interval at which idle materialized views are evicted. */
 const SWEEP_MS = 5_000;
-/** As members tell each other of slow readers: of any service. */
+/**
+ * The service name under which members report polling clients of the whole catalog to each other.
+ */
 const ALL = '';
 
 type Services = RollWhole['services'];
@@ -38,9 +41,9 @@ const namesByLowerCase = madeOnce((services: Services) =>
 
 export class Rolls implements RollPort<Party> {
   readonly #context: RollsContext;
-  /** By reader and service. */
+  /** Materialized views, keyed by principal and service. */
   readonly #sets = new LiveSetCache();
-  /** Of all services, those that some reader may read. */
+  /** For each catalog snapshot, the services that each reader may read. */
   readonly #readable = new WeakMap<Services, Map<string, Services>>();
   #stopSweeping: (() => void) | undefined;
 
@@ -66,7 +69,7 @@ export class Rolls implements RollPort<Party> {
   }
 
   /**
-   * The name to authorize and read, for case-insensitive protocols: the registered spelling, or
+   * Resolves a service name for case-insensitive protocols: returns the registered spelling, or
    * else one that the reader may read. Services that it may not read never affect the result.
    */
   async spelled(name: string, reader: Party): Promise<string> {
@@ -88,7 +91,10 @@ export class Rolls implements RollPort<Party> {
     return [...registered, name, lowerCase].find(mayRead) ?? name;
   }
 
-  /** `hear` is called whenever the set may be another, at once and for all who follow it. */
+  /**
+   * Watches a service. `onChange` is called synchronously, for all watchers, whenever the state may
+   * have changed.
+   */
   follow(service: string, reader: Party, hear: () => void): Followed<RollSet> {
     const { set, release } = this.#setOf(service, reader);
     const followed = set.follow(hear);
@@ -105,7 +111,8 @@ export class Rolls implements RollPort<Party> {
   }
 
   async #polled<Shown>(set: LiveSet<Shown>, service: string, reader: Party): Promise<Shown> {
-    // Who comes again and again hears of a change when he comes next. The member itself calls nobody.
+    // Record the poll interval, because a polling client sees a change only at its next poll. The
+    // member's own reads do not count, since it calls no services.
     const sinceMs = set.polled(reader.identities.join(' '));
     const isCaller = reader.identities[0] !== MEMBER_ITSELF;
     if (isCaller && sinceMs <= SLOW_READERS_WITHIN_MS)
@@ -121,14 +128,20 @@ export class Rolls implements RollPort<Party> {
     return this.#live(key, party, (history) => new LiveService(service, history));
   }
 
-  /** One for all readers: what each may read is left when he asks. */
+  /**
+   * Acquires the view of the whole catalog, which all readers of a namespace share. It is filtered
+   * by permission on each read.
+   */
   #wholeIn(reader: Party): Acquired<RollWhole> {
     const namespace = namespaceOf(rootFor(reader));
     const party = { identities: [MEMBER_ITSELF], namespace };
     return this.#live(JSON.stringify([namespace]), party, (history) => new LiveRoll(history));
   }
 
-  /** Each key is used with one kind of content. */
+  /**
+   * Acquires or creates the materialized view for a key. Each key must always be used with the same
+   * kind of content.
+   */
   #live<Shown>(
     key: string,
     party: Party,
@@ -141,7 +154,10 @@ export class Rolls implements RollPort<Party> {
     });
   }
 
-  /** Throws when he may read none of those that there are: an empty list would say that they are gone. */
+  /**
+   * Filters the catalog by the reader's permissions. Throws if the reader may read none of the
+   * existing services, because an empty list would suggest that they are gone.
+   */
   #shownTo(reader: Party, whole: RollWhole): RollWhole {
     const { access } = this.#context.service;
     const root = rootFor(reader);
@@ -175,7 +191,10 @@ export class Rolls implements RollPort<Party> {
     return seen.get(key)!;
   }
 
-  /** Each server of a fleet has an address of its own. Where that makes no difference, all are shown the same set. */
+  /**
+   * Removes IP identities unless the access rules depend on them, so that clients that differ only
+   * by address share one view.
+   */
   #seenAs({ identities, namespace }: Party): Party {
     if (this.#context.service.access.heedsAddresses) return { identities, namespace };
     return { identities: identities.filter((identity) => !identity.startsWith('ip:')), namespace };

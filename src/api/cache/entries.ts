@@ -1,4 +1,7 @@
-/** One service, or all, as those see them who ask again and again: the whole set, and what has happened since they came last. */
+/**
+ * Contents of the catalog cache's materialized views: one service with its recent changes, or the
+ * whole catalog.
+ */
 
 import type { RollSet, RollWhole } from '../../catalog/catalog-reader.js';
 import type { RollChange } from '../../catalog/changes.js';
@@ -14,7 +17,7 @@ import { nameOf, parentPath } from '../../model/path.js';
 import type { Split } from '../../model/split.js';
 import type { Content, WholeRead } from './materializer.js';
 
-/** What happened after one change, up to another. */
+/** The changes after revision `after`, up to and including `until`. */
 interface Missed {
   readonly after: number;
   readonly until: number;
@@ -27,11 +30,14 @@ export class LiveService implements Content<RollSet> {
   readonly #history: string;
   #instances: readonly Instance[] = [];
   readonly #changes = new Fifo<RollChange>();
-  /** What has happened after it is among the changes. */
+  /** All changes after this revision are retained. */
   #keptFrom = 0;
-  /** The last change before that: whoever was shown the set as it was then has missed nothing in between. */
+  /**
+   * Revision of the last change before the retained ones. A reader at that revision has missed
+   * nothing that was dropped.
+   */
   #changedBefore = 0;
-  /** What all are shown until the next change. */
+  /** The state that all readers share until the next change. */
   #shown: RollSet | undefined;
   #missed: Missed | undefined;
   #changed = 1;
@@ -88,7 +94,8 @@ export class LiveService implements Content<RollSet> {
     if (seen.length === 0 && settings === this.#nodes.settings) return false;
     this.#changed = revision;
     const { instances } = this.#nodes.roll;
-    // Settings may say whom callers are shown: what was made of the list before is made again.
+    // Settings can affect routing, so copy the list to invalidate results that are memoized by its
+    // identity.
     this.#instances = settings === this.#nodes.settings ? instances : [...instances];
     for (const change of seen) this.#keep(change);
     return true;
@@ -104,7 +111,7 @@ export class LiveService implements Content<RollSet> {
   #since(after: number, until: number): readonly RollChange[] | undefined {
     const isKept = after >= this.#keptFrom || after === this.#changedBefore;
     if (!isKept || after > until) return undefined;
-    // All who follow ask the same.
+    // Cache the last range, because all watchers ask for the same one.
     if (this.#missed?.after === after && this.#missed.until === until) return this.#missed.changes;
     const isMissed = ({ revision }: RollChange) => revision > after && revision <= until;
     this.#missed = { after, until, changes: [...this.#changes].filter(isMissed) };
@@ -118,7 +125,7 @@ export class LiveRoll implements Content<RollWhole> {
   readonly #history: string;
   readonly #services = new Map<string, RollView>();
   readonly #splits = new Map<string, Split>();
-  /** What all are shown until the next change. */
+  /** The state that all readers share until the next change. */
   #shown: RollWhole | undefined;
   #revision = 0;
   #changed = 1;
@@ -158,7 +165,8 @@ export class LiveRoll implements Content<RollWhole> {
       this.#viewOf(service).replaceWith({ instances: own, revision });
     this.#shown = undefined;
     this.#revision = revision;
-    // The same at every member: who asks one after the other would never wait.
+    // Derive the value from the data so that it is equal on all members. Otherwise a blocking query
+    // that alternates between members would never block.
     this.#changed = instances.reduce(
       (latest, instance) => Math.max(latest, instance.revision),
       Math.max(childrenRevision, 1),
@@ -189,7 +197,7 @@ export class LiveRoll implements Content<RollWhole> {
     return new Map(names.map((name) => [name, this.#services.get(name)!.instances]));
   }
 
-  /** What the settings say of whom callers are shown. */
+  /** Updates the service's traffic split from the settings in its node. */
   #heed(path: string, service: TreeNode | undefined): void {
     const split = splitOf(settingsOf(service));
     if (split === undefined) this.#splits.delete(nameOf(path));

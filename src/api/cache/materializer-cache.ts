@@ -1,7 +1,8 @@
 /**
- * The live sets of one listener, by key. A set stays open while a request uses it. Unused sets are
- * evicted, least recently used first, and empty ones have a small bound of their own, because any
- * client can ask for names that do not exist. Only `sweep` and `close` visit all sets.
+ * Reference-counted LRU cache of one listener's materialized views. A view stays open while a
+ * request uses it. Unused views are evicted least recently used first, and empty ones have a small
+ * separate limit, because any client can query names that do not exist. Only `sweep` and `close`
+ * iterate over all views.
  */
 import { ROLL_EMPTY_SETS_MAX, ROLL_SETS_INSTANCES_MAX } from '../../model/limits.js';
 import type { LiveSet } from './materializer.js';
@@ -10,20 +11,20 @@ interface Entry {
   readonly key: string;
   readonly set: LiveSet;
   users: number;
-  /** The size of the set when its `changed` was `measuredAt`. */
+  /** The size of the view when its `changed` revision was `measuredAt`. */
   size: number;
   measuredAt: number;
 }
 
 export interface Acquired<Shown> {
   readonly set: LiveSet<Shown>;
-  /** Further calls have no effect. */
+  /** Releases the view. Further calls have no effect. */
   release(): void;
 }
 
 export class LiveSetCache {
   readonly #entries = new Map<string, Entry>();
-  /** Entries without users, least recently used first. */
+  /** Entries that are not in use, least recently used first. */
   readonly #unused = new Set<Entry>();
   /** The unused entries that had no instances when they were released. */
   readonly #empty = new Set<Entry>();
@@ -33,7 +34,10 @@ export class LiveSetCache {
     return this.#entries.size === 0;
   }
 
-  /** A set of another `era` of the access rules is replaced. A key has one type of content. */
+  /**
+   * Returns the view for `key`, creating it if needed. A view that has failed or was created under
+   * different access rules is replaced. A key must always have the same type of content.
+   */
   acquire<Shown>(key: string, era: object, create: () => LiveSet<Shown>): Acquired<Shown> {
     const cached = this.#entries.get(key);
     if (cached !== undefined && (cached.set.isOver || cached.set.era !== era)) this.#evict(cached);
@@ -56,7 +60,7 @@ export class LiveSetCache {
     return { set: entry.set as LiveSet<Shown>, release };
   }
 
-  /** Evicts failed and idle sets, and accounts for those that have grown. */
+  /** Evicts failed and idle views, and updates the sizes of the others. */
   sweep(): void {
     for (const entry of this.#entries.values()) {
       if (entry.set.isOver || (entry.users === 0 && entry.set.isIdle)) this.#evict(entry);
@@ -72,10 +76,11 @@ export class LiveSetCache {
   #release(entry: Entry): void {
     entry.users--;
     if (this.#entries.get(entry.key) !== entry) return;
-    // Keeps the set, and its recent changes, for a client that reconnects.
+    // Keep the view and its recent changes for a client that reconnects.
     entry.set.asked();
     this.#measure(entry);
-    // Before it becomes a candidate itself: a set larger than the bound is not read at each request.
+    // Enforce the limits before this entry becomes evictable, so that a view larger than the limit
+    // is not rebuilt on every request.
     this.#enforceBounds();
     if (entry.users > 0) return;
     this.#unused.add(entry);

@@ -1,6 +1,7 @@
 /**
- * What a watch of this member's tree keeps true for those who ask again and again, and what they wait by. What is kept, and how it
- * is shown, is its content's business. Invariant: what is shown is always the whole of one revision.
+ * Materializer: keeps a materialized view up to date through a watch on this member's tree, and
+ * lets polling clients and blocking queries wait for changes. The view decides what is stored and
+ * how it is returned. Invariant: readers always see the complete state of one revision.
  */
 
 import type { RollWait } from '../../catalog/catalog-reader.js';
@@ -23,31 +24,34 @@ import { attachContained, type CallContext, type CallSink } from '../fault-isola
 import type { Party } from '../member-fanout.js';
 import { refusalIn } from '../operation.js';
 
-/** All instances at one revision, read from their nodes. */
+/** All instances at one revision, decoded from their nodes. */
 export interface WholeRead {
   readonly instances: readonly Instance[];
-  /** The node that was watched. */
+  /** The watched node, or undefined if it does not exist. */
   readonly service: TreeNode | undefined;
-  /** Of all services, where that is the node above them. */
+  /** The nodes of all services, if the watched node is the catalog root. */
   readonly services: readonly TreeNode[];
-  /** When somebody came or left last. */
+  /** The revision at which a child was last added or removed. */
   readonly childrenRevision: number;
   readonly revision: number;
 }
 
 export interface Content<Shown> {
-  /** Of the node that is watched, with all that is below it. */
+  /** Path of the subtree to watch. */
   readonly path: string;
-  /** How far below it instances stand. */
+  /** Depth of the instance nodes below `path`. */
   readonly depth: 1 | 2;
-  /** Instances that it holds. */
+  /** Number of instances in the view. */
   readonly size: number;
-  /** The revision of its own last change: whoever names it waits for the next one. At least 1. */
+  /**
+   * Revision of the view's last change, at least 1. A blocking query with this revision waits for
+   * the next change.
+   */
   readonly changed: number;
   replace(whole: WholeRead): void;
-  /** False: nothing that is shown is another now. */
+  /** Applies the changes of one revision. Returns false if the visible state did not change. */
   apply(changes: readonly NodeChange[], revision: number): boolean;
-  /** Everything up to this revision is in it. */
+  /** Records that the view contains everything up to this revision. */
   confirm(revision: number): void;
   show(): Shown;
 }
@@ -55,9 +59,9 @@ export interface Content<Shown> {
 const WATCH = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
 
 export interface Followed<Shown> {
-  /** Resolves when there is something to show. */
+  /** Resolves once the view has state to return. */
   known(): Promise<void>;
-  /** Throws a RollcallError when there is nothing more to be had here. */
+  /** Returns the current state. Throws a RollcallError if the view has failed or was closed. */
   show(): Shown;
   stop(): void;
 }
@@ -65,20 +69,20 @@ export interface Followed<Shown> {
 export class LiveSet<Shown = unknown> implements CallSink {
   readonly #context: CallContext;
   readonly #content: Content<Shown>;
-  /** Of the rules by which its reader may see it. */
+  /** Identifies the access rules under which the view's reader was authorized. */
   readonly era: object;
   readonly #attachment: Attachment;
   #snapshot: RollSnapshot | undefined;
   #isWhole = false;
-  /** Deliveries that wait until a snapshot has been read. */
+  /** Deliveries that are deferred while a snapshot is being decoded. */
   #later: Delivery[] | undefined;
-  /** A leader has stood behind this member since it started. */
+  /** Whether a leader has confirmed this member's state since the member started. */
   #isVouched: boolean;
   #askedAtMs = Number.NEGATIVE_INFINITY;
-  /** When each of those who poll it came last, by address. */
+  /** Time of each polling client's last poll, keyed by its identities. */
   readonly #polledAtMs = new Recent<string, number>(ROLL_POLLERS_MAX);
   #failure: RollcallError | undefined;
-  /** Called at each change, and when the set is known or over. */
+  /** Listeners that are called on every change, and when the view becomes ready or fails. */
   readonly #waiting = new Set<() => void>();
 
   constructor(context: CallContext, party: Party, content: Content<Shown>) {
@@ -105,7 +109,7 @@ export class LiveSet<Shown = unknown> implements CallSink {
     return sinceMs > SLOW_READERS_WITHIN_MS;
   }
 
-  /** Instances that it holds, and one for itself. */
+  /** Number of instances in the view, plus one for the view itself. */
   get size(): number {
     return 1 + this.#content.size;
   }
@@ -114,7 +118,10 @@ export class LiveSet<Shown = unknown> implements CallSink {
     this.#askedAtMs = this.#context.ports.nowMs();
   }
 
-  /** How long ago the same reader polled it last. Who waits for changes hears of them at once, and does not count. */
+  /**
+   * Records a poll and returns the time since the same reader's previous one. Blocking queries do
+   * not count, because they see changes immediately.
+   */
   polled(reader: string): number {
     this.asked();
     const sinceMs = this.#askedAtMs - (this.#polledAtMs.get(reader) ?? Number.NEGATIVE_INFINITY);
@@ -143,7 +150,10 @@ export class LiveSet<Shown = unknown> implements CallSink {
     }
   }
 
-  /** Or the end of the set, of the time, or of the reader's patience. */
+  /**
+   * Waits until the view changes from revision `after`, the view is closed, `waitMs` elapses or
+   * `signal` aborts.
+   */
   async changeAfter({ after, waitMs, signal }: RollWait): Promise<void> {
     const { ports } = this.#context;
     const dueMs = ports.nowMs() + waitMs;
@@ -154,7 +164,10 @@ export class LiveSet<Shown = unknown> implements CallSink {
     }
   }
 
-  /** Of a leader who is back, too, which changes nothing. */
+  /**
+   * Waits for the next notification, a timeout or an abort. A leader confirmation also notifies,
+   * even though nothing changed.
+   */
   #news(waitMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const over = (): void => {
@@ -177,7 +190,7 @@ export class LiveSet<Shown = unknown> implements CallSink {
     }
   }
 
-  /** It is read as it comes. */
+  /** Always 0, because deliveries are consumed as they arrive. */
   unsentBytes(): number {
     return 0;
   }
@@ -185,7 +198,7 @@ export class LiveSet<Shown = unknown> implements CallSink {
   fail(error: RollcallError): void {
     this.#failure ??= error;
     this.#tell();
-    // A sink must not call back.
+    // Deferred, because a delivery sink must not re-enter the service.
     this.#context.ports.defer(() => this.#attachment.close('local'));
   }
 
@@ -227,7 +240,10 @@ export class LiveSet<Shown = unknown> implements CallSink {
     this.#read(whole, []);
   }
 
-  /** Ten thousand instances take a tenth of a second: others have their turn in between, and what is delivered meanwhile waits. */
+  /**
+   * Decodes a snapshot in batches, yielding to the event loop in between, because 10,000 instances
+   * take about 100 ms. Deliveries that arrive meanwhile are deferred.
+   */
   #read(whole: ServiceSnapshot, read: readonly Instance[][], from = 0): void {
     const end = from + ROLL_READ_AT_ONCE_MAX;
     const all = [...read, instancesOf(whole.instances.slice(from, end))];
@@ -243,7 +259,10 @@ export class LiveSet<Shown = unknown> implements CallSink {
     this.deliver(later);
   }
 
-  /** In a turn of its own, where nobody else contains what goes wrong. */
+  /**
+   * Runs a deferred step and catches its errors, because no fault isolation wraps a new event-loop
+   * iteration.
+   */
   #readOn(read: () => void): void {
     if (this.isOver) return;
     try {

@@ -1,4 +1,4 @@
-/** What is in a backup, and whether all of it is as it was written. */
+/** Commands that show the contents of a backup file and verify its checksums. */
 import { type Contents, surveyBackup } from '../../backup/backup-file.js';
 import { count, describeAgo, describeSize } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
@@ -48,7 +48,10 @@ function survey(file: string): Promise<Contents> {
   });
 }
 
-/** Its own words say what is wrong with the file. */
+/**
+ * Converts an error from reading a backup into a CLI failure. The error's own message describes
+ * what is wrong with the file.
+ */
 export function backupFailure(error: unknown): unknown {
   if (!isRollcallError(error)) return error;
   const hint = error.code === 'NEWER_VERSION' ? 'use the build that wrote it, or a newer one' : '';

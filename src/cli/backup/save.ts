@@ -1,4 +1,4 @@
-/** Saves a backup to a file or to standard output, and says how far it is. */
+/** Saves a backup to a file or to standard output, and displays progress. */
 import { stat } from 'node:fs/promises';
 import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { STANDARD, toFile, writeBackup } from '../../backup/backup-file.js';
@@ -20,7 +20,10 @@ import { nobodyAnswers } from '../hints/connection-failure.js';
 import { note, printable, printLine, writeBytes } from '../output.js';
 
 const SHOWN_EVERY_MS = 200;
-/** What it leads to may be a file that others write to as well: it must not be replaced, and our own words must stay out. */
+/**
+ * Paths that mean standard output. It may be redirected to a shared file, so it must not be
+ * replaced, and status messages must not be written to it.
+ */
 const STANDARD_OUTPUT: readonly string[] = [
   STANDARD,
   '/dev/stdout',
@@ -36,8 +39,9 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
       'name a file, or pipe it into one',
     );
   const interrupted = new AbortController();
-  // Without an unfinished file to remove we end as anybody does: a pipe that nobody reads would hold us up for ever.
-  // A device or a pipe is written into; what does not exist yet becomes a file.
+  // Handle signals only if there is a partial file to remove. Otherwise use the default handling,
+  // because a pipe that is not being read would block forever. Devices and pipes are written
+  // directly; a path that does not exist yet becomes a file.
   const found = await stat(file).catch(() => undefined);
   const hasNothingToRemove = isOutput || found?.isFile() === false;
   const release = onSignals(hasNothingToRemove ? [] : endingSignals(), () => {
@@ -96,7 +100,9 @@ function brokenOff(error: unknown): unknown {
   return new Failure(message, 'nothing was saved: run it again');
 }
 
-/** One line that is written over, where somebody looks at it. */
+/**
+ * A progress line on standard error, which is overwritten in place and shown only on a terminal.
+ */
 class Progress {
   #shownAtMs = Number.NEGATIVE_INFINITY;
 
@@ -112,11 +118,18 @@ class Progress {
   }
 }
 
-/** A member that hangs, or whose machine is down, makes no connection: then there is none to keep alive. */
+/**
+ * The connect timeout. Keepalive cannot detect a member that hangs or is down, because no
+ * connection is ever established.
+ */
 const CONNECT_MS_MAX = 5_000;
-/** One that falls silent later is left after the keepalive. */
+/**
+ * The gRPC channel options. Keepalive detects a member that stops responding after it has
+ * connected.
+ */
 const OPTIONS = {
-  // Some blocks: with less, each would wait several times for this side to say that it has read.
+  // A window of several blocks. With a smaller one, each block would wait for several flow-control
+  // updates.
   'grpc-node.flow_control_window': 2 * 1024 * 1024,
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5_000,
@@ -124,8 +137,8 @@ const OPTIONS = {
 };
 
 /**
- * The blocks of a backup from the first member that gives one, each as it is asked for. Throws RollcallError; ABORTED
- * with `signal`.
+ * Streams the blocks of a backup from the first member that provides one, with backpressure. Throws
+ * a RollcallError, which is ABORTED if `signal` aborts.
  */
 export async function* fetchBackup(
   endpoints: readonly string[],
@@ -141,7 +154,7 @@ export async function* fetchBackup(
       return;
     } catch (error) {
       if (signal.aborted) throw new RollcallError('ABORTED', 'interrupted');
-      // Another member may do better.
+      // These errors are specific to one member, so another may succeed.
       const isElsewhere = isRollcallError(error) && (error.retryable || error.code === 'CORRUPT');
       if (bytes > 0 || i === endpoints.length - 1 || !isElsewhere) throw error;
     }
@@ -169,7 +182,7 @@ async function* blocksFrom(endpoint: string, signal: AbortSignal): AsyncGenerato
     isLate = client.getChannel().getConnectivityState(false) !== connectivityState.READY;
     if (isLate) call.cancel();
   }, CONNECT_MS_MAX);
-  // Without a listener an error after the last read would have nowhere to go.
+  // Without a listener, an error after the last read would be unhandled.
   call.on('error', () => {});
   try {
     for await (const { block } of call) yield block;

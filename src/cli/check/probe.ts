@@ -1,7 +1,7 @@
 /**
- * One question to a server: is it well? Each probe opens a connection of its own, so that it sees what a new
- * caller would see, and leaves nothing open. Probes end as soon as `signal` aborts, and reject only when this process had
- * reached a limit of its own: then the server was not asked.
+ * Health check probes over HTTP, TCP and gRPC. Each probe opens its own connection, so that it sees
+ * what a new caller would, and leaves nothing open. A probe ends as soon as `signal` aborts. It
+ * rejects only if this process hit a resource limit, in which case the server was not contacted.
  */
 import { request as requestPlain } from 'node:http';
 import { request as requestTls } from 'node:https';
@@ -14,7 +14,7 @@ import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { healthService } from '../../rpc/health-service.js';
 import type { CheckTarget } from '../parse.js';
 
-/** Why it is not well; undefined: it is. */
+/** The reason why a probe failed, or undefined if it passed. */
 export type Verdict = string | undefined;
 
 export function probe(target: CheckTarget, signal: AbortSignal): Promise<Verdict> {
@@ -24,8 +24,9 @@ export function probe(target: CheckTarget, signal: AbortSignal): Promise<Verdict
 }
 
 /**
- * The status decides; the body is read past, so that the server can finish, but no further than a bound. The
- * certificate is not verified: the check names a place of the operator's choice, and tells it nothing.
+ * Probes a URL with GET; only the status code counts. The body is discarded, up to a limit, so that
+ * the server can finish. The certificate is not verified, because the operator chose the target and
+ * the probe sends nothing sensitive.
  */
 function probeHttp(url: string, signal: AbortSignal): Promise<Verdict> {
   return new Promise((resolve, reject) => {
@@ -36,7 +37,7 @@ function probeHttp(url: string, signal: AbortSignal): Promise<Verdict> {
     call.once('error', onError);
     call.once('response', (response) => {
       const { statusCode = 0 } = response;
-      // It has answered: what goes wrong from here on is no matter.
+      // The server has responded, so later errors do not matter.
       call.off('error', onError).on('error', () => {});
       let bytes = 0;
       response.on('data', (chunk: Uint8Array) => {
@@ -90,7 +91,7 @@ function fail(
   resolve(PROBLEMS[error.code ?? ''] ?? (error.message || String(error.code)));
 }
 
-/** The standard question of gRPC servers, grpc.health.v1.Health/Check, over a connection of its own. */
+/** Probes a gRPC server with the standard grpc.health.v1.Health/Check call, on a new connection. */
 function probeGrpc(place: Target<'grpc'>, signal: AbortSignal): Promise<string | undefined> {
   const address = formatHostPort(place.host, place.port);
   const client = openClient(address, credentials.createInsecure());

@@ -1,6 +1,7 @@
 /**
- * Keeps the state of an instance on the roll true to its check. Never rejects. Invariant: what the roll was last told,
- * or may have been told, is never taken for what the check says.
+ * Runs a health check and keeps the instance's state in the catalog in line with it. Never rejects.
+ * Invariant: the state that was, or may have been, last sent to the catalog is tracked separately
+ * from the check's result.
  */
 import type { InstanceState, Registration } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
@@ -10,23 +11,29 @@ import { isRollcallError } from '../../model/errors.js';
 import type { CheckTarget } from '../parse.js';
 import { probe, type Verdict } from './probe.js';
 
-/** What it needs of a registration. */
+/** The parts of a registration that the health check needs. */
 export type Told = Pick<Registration, 'signal' | 'setState'>;
 
 export interface CheckTerms extends Thresholds {
   readonly target: CheckTarget;
   readonly intervalMs: number;
   readonly timeoutMs: number;
-  /** About the instance, for people. */
+  /** Logs a message about the instance for the user. */
   readonly say: (text: string) => void;
 }
 
-/** Time limit for telling the cluster; what it was not told is told after the next probe. */
+/**
+ * The timeout for sending a state change to the cluster. A failed update is retried after the next
+ * probe.
+ */
 const TELL_MS_MAX = 2_000;
-/** Of a pause, so that many checks of one server spread out. */
+/**
+ * The random jitter of the probe interval, as a fraction of it, so that many checks of one server
+ * spread out.
+ */
 const JITTER = 0.1;
 
-/** Ends when `signal` aborts or the registration ended. */
+/** Runs the health check until `signal` aborts or the registration ends. */
 export async function followCheck(
   registration: Told,
   terms: CheckTerms,
@@ -55,13 +62,19 @@ class Follower {
   readonly #registration: Told;
   readonly #terms: CheckTerms;
   readonly #judge: Judge;
-  /** undefined: it may be either. */
+  /**
+   * The state last confirmed by the cluster, or undefined if an update failed and the outcome is
+   * unknown.
+   */
   #told: CheckedState | undefined = 'STARTING';
   #couldAsk = true;
-  /** Why it fails may change while the state does not: "connection refused", then a 404 for good. */
+  /**
+   * The latest probe result. The reason can change while the state does not, for example from
+   * "connection refused" to a persistent 404.
+   */
   #latest: Verdict;
   #times = 0;
-  /** What people were told last. */
+  /** The failure reason that was last logged. */
   #said: Verdict;
 
   constructor(registration: Told, terms: CheckTerms) {
@@ -70,14 +83,20 @@ class Follower {
     this.#judge = new Judge(terms);
   }
 
-  /** Before its first success, it is awaited rather than observed. */
+  /**
+   * The delay before the next probe. It is shorter while the instance is STARTING, to detect
+   * readiness quickly.
+   */
   get pauseMs(): number {
     const { intervalMs } = this.#terms;
     if (this.#judge.state !== 'STARTING') return intervalMs;
     return Math.min(intervalMs, CHECK_STARTING_INTERVAL_MS);
   }
 
-  /** What this process lacks is no verdict on the server. */
+  /**
+   * Logs, once, that the probe could not run. A local resource shortage says nothing about the
+   * server's health.
+   */
   couldNotAsk({ message }: Error): void {
     if (this.#couldAsk) this.#terms.say(`cannot be checked: ${message}`);
     this.#couldAsk = false;
@@ -121,15 +140,16 @@ class Follower {
 type CheckedState = InstanceState & ('STARTING' | 'UP' | 'DOWN');
 
 interface Thresholds {
-  /** Successes in a row that make it UP. */
+  /** The number of consecutive successes that mark the instance UP. */
   readonly rise: number;
-  /** Failures in a row that make it DOWN. */
+  /** The number of consecutive failures that mark the instance DOWN. */
   readonly fall: number;
 }
 
 /**
- * From single probes to the state of an instance: one answer is no verdict. Pure. Invariant: an instance that has never
- * been well is STARTING, however often its check fails: it is late, not broken.
+ * Derives an instance's state from probe results, using rise and fall thresholds. Has no side
+ * effects. Invariant: an instance that has never passed stays STARTING however often its check
+ * fails, because it is slow to start rather than broken.
  */
 export class Judge {
   readonly #thresholds: Thresholds;
@@ -146,12 +166,12 @@ export class Judge {
     return this.#state;
   }
 
-  /** Answers that agree, up to the latest. */
+  /** The number of consecutive identical results, up to the latest. */
   get streak(): number {
     return this.#streak;
   }
 
-  /** The state after one more probe. */
+  /** Records one probe result and returns the resulting state. */
   report(isWell: boolean): CheckedState {
     this.#streak = isWell === this.#isWell ? this.#streak + 1 : 1;
     this.#isWell = isWell;

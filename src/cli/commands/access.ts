@@ -1,4 +1,7 @@
-/** `rollcall access`: who may do what. */
+/**
+ * `rollcall access`: manages role-based access control (RBAC): the enforcement mode, roles, role
+ * bindings, tokens and JWT issuers.
+ */
 
 import { Argument } from 'commander';
 import type { AccessRuleView, Client, RuleChange } from '../../client/index.js';
@@ -184,20 +187,20 @@ function addExplain(group: Command): void {
     ]);
 }
 
-/** What goes with every change of the rules. */
+/** Flags shared by all commands that change access rules. */
 interface Act {
   readonly reason?: string | undefined;
-  /** It is meant, though many instances leave the roll. */
+  /** Confirms the change even if it deregisters many instances. */
   readonly yes?: true | undefined;
 }
 
-/** As the SDK takes it. */
+/** Converts the shared flags to the options that the SDK expects. */
 const acting = ({ reason, yes }: Act) => ({ reason, allowDeregistrations: yes });
 
 interface Shown {
   readonly kind: string;
   readonly name: string;
-  /** What it may, which roles it has, or whom its tokens are for. */
+  /** The grants of a role, the roles of an identity or token, or the audience of an issuer. */
   readonly may: readonly string[];
   readonly expiresAt: number;
 }
@@ -345,7 +348,7 @@ const isServiceRole = (role: string) => serviceOfRole(role) !== undefined;
 
 function builtIn(rules: readonly AccessRuleView[]): Shown[] {
   const own = new Set(rules.filter(({ kind }) => kind === 'role').map(({ name }) => name));
-  // Every service has a role: only those that somebody holds are listed.
+  // Every service has a built-in role. List only those that are assigned to an identity.
   const held = new Set(rules.flatMap(({ roles }) => roles).filter(isServiceRole));
   return [...Object.keys(BUILT_IN_ROLES), ...[...held].sort()]
     .filter((name) => !own.has(name))
@@ -364,15 +367,18 @@ function rowOf({ kind, name, may, expiresAt }: Shown): object {
 }
 
 /**
- * Instances that a change of the rules takes off the roll: said before it is made. Where they are many the member wants
- * `--yes`.
+ * Prints how many instances a rule change would deregister, before the change is made. If there are
+ * many, the member rejects the change unless `--yes` is given.
  */
 async function showLosses(client: Client, change: RuleChange): Promise<void> {
   for (const { service, instances, leaving } of await client.admin.access.preview(change))
     note(printable(`${service}: ${leaving} of ${instances} instances would leave the roll`));
 }
 
-/** Runs `use`, which gives somebody these roles. */
+/**
+ * Runs `assignRoles`. If it fails because one of `roles` does not exist, throws a usage error that
+ * names the role.
+ */
 async function withRoles<T>(
   client: Client,
   roles: readonly string[],
@@ -386,7 +392,10 @@ async function withRoles<T>(
   }
 }
 
-/** undefined: there are all of them, as far as can be told. */
+/**
+ * Returns a usage error for the first role that does not exist, or undefined if all exist or the
+ * rules cannot be read.
+ */
 async function noSuchRole(client: Client, roles: readonly string[]): Promise<Exit | undefined> {
   const rules = await client.admin.access.rules().catch(() => undefined);
   if (rules === undefined) return undefined;
@@ -399,33 +408,40 @@ async function noSuchRole(client: Client, roles: readonly string[]): Promise<Exi
   return new Exit(EXIT.usage, message, hint);
 }
 
-/** A member may take longer to read them than a client waits for an answer; then it knows when it is asked again. */
+/**
+ * Time limit for checking an issuer's keys. A member's JWKS fetch can outlast the client's request
+ * timeout, so this leaves time for a retry, which gets the result of the fetch.
+ */
 const KNOWN_MS_MAX = JWKS_FETCH_MS_MAX + 2_000;
 const SIGNATURE_BYTES = 64;
 const HOUR_S = 3_600;
 
 /**
- * Whether members can read its keys is asked by a token of it that nobody has signed: the member reads the keys to find
- * that out, and says so where it cannot.
+ * The issuer and audience of the unsigned JWT that probes whether members can fetch an issuer's
+ * keys. The member fetches the keys to verify the token, and reports an error if it cannot.
  */
 type NamedIssuer = Pick<AccessRuleView, 'issuer' | 'audience'>;
 
-/** Why the member in use cannot; undefined: it can, or nobody could say. */
+/**
+ * Returns the reason why the connected member cannot fetch the issuer's keys, or undefined if it
+ * can or the check is inconclusive.
+ */
 export async function keysProblem(client: Client, named: NamedIssuer): Promise<string | undefined> {
   const endpoint = client.describe().endpoints.find(({ use }) => use === 'current')?.endpoint;
   if (endpoint === undefined) return undefined;
   const { connect } = await import('../../client/index.js');
-  // It opens nothing, so anybody may see the token.
+  // The unsigned token grants no access, so it is safe to send without TLS.
   await using stranger = connect(endpoint, { token: unsigned(named), insecure: true });
   const until = performance.now() + KNOWN_MS_MAX;
   while (performance.now() < until) {
     try {
-      // Which is waited for longer than the status of a member.
+      // Use `members()` as the probe: it has a longer timeout than a member status request.
       await stranger.members({ endpoint, timeoutMs: JWKS_FETCH_MS_MAX });
       return undefined;
     } catch (error) {
       if (isRollcallError(error) && error.reason === 'ISSUER_KEYS_UNAVAILABLE') {
-        // The caller names the issuer itself, so only what follows the issuer is shown.
+        // The caller already prints the issuer URL, so return only the part of the message after
+        // it.
         const { message } = error;
         return message.slice(message.indexOf(': ', message.indexOf(named.issuer)) + 1).trim();
       }
@@ -462,7 +478,10 @@ async function explain(
   printText(`${isAllowed ? 'yes' : 'no'}: ${reason}${effect}`);
 }
 
-/** A name that is mistyped lacks every role. */
+/**
+ * Warns if `identity` names an unknown or expired token, because a mistyped name otherwise looks
+ * like an identity without roles.
+ */
 async function hintToken({ admin }: Client, who: string): Promise<void> {
   const [, token] = /^token:(.*)$/.exec(who) ?? [];
   if (token === undefined) return;
@@ -477,14 +496,19 @@ interface NewToken extends Act {
   readonly role?: readonly string[];
   readonly ttl?: number | 'forever';
   readonly replace?: true;
-  /** The former one may be in wrong hands: it ends at once. */
+  /** The previous token may be compromised, so it is revoked immediately. */
   readonly leaked?: true;
 }
 
-/** For the programs that use it to get the new one. */
+/**
+ * How long a rotated token stays valid, so that applications have time to switch to the new one.
+ */
 const FORMER_MS = 3_600_000;
 
-/** The token alone goes to standard output, for a pipe or a file. */
+/**
+ * Creates or rotates a token. Only the token goes to standard output, so that it can be piped or
+ * redirected.
+ */
 export async function createToken(client: Client, terms: NewToken): Promise<void> {
   const { name } = terms;
   const { access } = client.admin;
@@ -498,7 +522,7 @@ export async function createToken(client: Client, terms: NewToken): Promise<void
     );
   const rotated = rules.find((rule) => isRotation && rule.kind === 'token' && rule.name === name);
   const [roles, ttlMs] = [chooseRoles(terms, rotated), chooseTtl(terms, rotated)];
-  // The audit names a token that is made and one that is replaced alike.
+  // The audit log records creation and rotation the same way, so mention a rotation in the reason.
   const what = 'replaces the former token';
   const replacing = terms.reason === undefined ? what : `${terms.reason} (${what})`;
   const reason = isInUse ? replacing : terms.reason;
@@ -521,14 +545,17 @@ export async function createToken(client: Client, terms: NewToken): Promise<void
 const isRole = (name: string) => (rule: AccessRuleView) =>
   rule.kind === 'role' && rule.name === name;
 
-/** A rotation never extends the life of the former token. */
+/** Describes how long the previous token stays valid. A rotation never extends its lifetime. */
 function describeFormer(overlapMs: number | undefined, expiresAt: number): string {
   if (overlapMs === undefined) return 'refused from now on';
   const expiresSooner = expiresAt > 0 && expiresAt < Date.now() + overlapMs;
   return expiresSooner ? `good until ${isoTime(expiresAt)}` : 'good for another hour';
 }
 
-/** A rotation that names no roles keeps those of the rotated token. */
+/**
+ * Returns the roles of the new token. A rotation that specifies no roles keeps those of the
+ * previous token.
+ */
 function chooseRoles(
   { service, role = [] }: NewToken,
   rotated: AccessRuleView | undefined,
@@ -542,7 +569,10 @@ function chooseRoles(
   );
 }
 
-/** A rotation without --ttl keeps the TTL of the rotated token, counted from now. */
+/**
+ * Returns the TTL of the new token. A rotation without --ttl keeps the TTL of the previous token,
+ * counted from now.
+ */
 function chooseTtl(
   { name, ttl }: NewToken,
   rotated: AccessRuleView | undefined,
@@ -556,7 +586,10 @@ function chooseTtl(
   );
 }
 
-/** One that has ended is missed by nobody. */
+/**
+ * Returns whether an unexpired token has this name. An expired token does not count, because no
+ * client can still use it.
+ */
 export function hasToken(
   rules: readonly Pick<AccessRuleView, 'kind' | 'name' | 'expiresAt'>[],
   name: string,

@@ -1,4 +1,7 @@
-/** `rollcall backup save|inspect|verify|restore`: the whole cluster in a file, and a cluster from that. */
+/**
+ * `rollcall backup save|inspect|verify|restore` and `rollcall recover`: back up the cluster state
+ * to a file, and restore a cluster from a backup or from surviving data directories.
+ */
 
 import { byline } from '../../client/admin/actor.js';
 import { askedEndpoints, type Command, type Flags } from '../context.js';

@@ -1,4 +1,7 @@
-/** `rollcall call SERVICE /path`: one HTTP request to an instance that is UP, on to another when it refuses. `url`: only its URL. */
+/**
+ * `rollcall call SERVICE /path` sends one HTTP request to an instance that is UP, and tries another
+ * if the connection is refused. `rollcall url SERVICE` only prints the URL of an instance.
+ */
 
 import { randomInt } from 'node:crypto';
 import { Readable } from 'node:stream';
@@ -48,12 +51,13 @@ export function addCall(program: Command): void {
     ]);
 }
 
-/** Long enough for a new leader to be found. */
+/** Timeout for loading the instance list. Long enough to cover a leader election. */
 const VIEW_TIMEOUT_MS = 5_000;
 
 /**
- * A view that is known, be it empty: a cluster that does not answer fails here, and soon. That nobody is there is said only
- * once a quorum has confirmed it; near names are told before whatever comes of that.
+ * Opens a view of the service and waits for its instance list, which may be empty. Fails quickly if
+ * the cluster is unreachable. A service without endpoints is first confirmed by a quorum read, and
+ * similar service names are suggested before any resulting error.
  */
 async function viewOf(client: Client, service: string): Promise<Discovery> {
   await client.ready();
@@ -78,7 +82,10 @@ async function runCall(client: Client, service: string, call: Call): Promise<voi
   if (status < 200 || status > 299) throw new Failure(`${service} answered ${status}`);
 }
 
-/** What the network says is explained; most else that is thrown means the command line. */
+/**
+ * Converts a network error to a failure with a hint. Any other TypeError is treated as a usage
+ * error, because it usually comes from an invalid argument.
+ */
 function explained(error: unknown, service: string, instance: Instance | undefined): unknown {
   if (isRollcallError(error) || instance === undefined || !(error instanceof Error)) return error;
   const cause = describeCause(error);
@@ -92,7 +99,7 @@ function explained(error: unknown, service: string, instance: Instance | undefin
   return new Failure(message, hint);
 }
 
-/** The body goes to stdout as it comes. */
+/** Sends the request to one instance and streams the response body to stdout. */
 async function send(call: Call, instance: Instance, context: RunContext): Promise<Response> {
   const { data, header, include, request } = call;
   const response = await fetchDirectly(target(instance, call.path), {
@@ -119,7 +126,10 @@ function target(instance: Instance, path: string): string {
   return `${instance.url.replace(/\/$/, '')}/${path.replace(/^\//, '')}`;
 }
 
-/** The SDK picks a suspect as a last resort, but the reader of a URL has no way to try another. */
+/**
+ * Picks a healthy instance, never a suspect. The SDK falls back to suspects, but a script that gets
+ * a single URL cannot retry on another instance.
+ */
 function pickHealthy(view: Discovery): Instance {
   const picked = view.pick();
   if (isHealthy(picked)) return picked;

@@ -1,4 +1,7 @@
-/** `rollcall calls [SERVICE]`: how calls go, as callers see it: of all services, or of the instances of one. */
+/**
+ * `rollcall calls [SERVICE]`: shows call statistics as reported by callers, for all services or for
+ * each instance of one service.
+ */
 
 import { totalsOf } from '../../catalog/rollout-baseline.js';
 import type {
@@ -84,7 +87,10 @@ export function noteDeniedReports(service: string, { deniedReports }: Calls): vo
   );
 }
 
-/** Under the present share alone: what was before says nothing of it. */
+/**
+ * Summarizes the calls to each version since the traffic split last changed. Earlier calls say
+ * nothing about the current split.
+ */
 function describeSplit(reports: readonly SplitCalls[]): string {
   const all = totalsOf(reports);
   const [fresh, old] = (['new', 'old'] as const).map((side) => {

@@ -1,6 +1,7 @@
 /**
- * `rollcall completion SHELL` prints what a shell sources; the hidden `__complete` answers it. Invariant: Tab
- * never waits for a cluster, never shows an error, and never changes anything.
+ * Shell completion. `rollcall completion SHELL` prints a script that calls the hidden `__complete`
+ * command. Invariant: pressing Tab never blocks on the cluster, never shows an error and never
+ * changes anything.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,7 +18,10 @@ import { printable, printLine } from '../output.js';
 import { describePayload } from '../values/payload.js';
 import { takeFirst } from '../walk.js';
 
-/** Short enough to go unnoticed while typing. Loading the SDK comes on top. */
+/**
+ * Timeout for looking up names in the cluster: short enough to go unnoticed while typing. It
+ * excludes the time to load the SDK.
+ */
 const ASK_MS_MAX = 300;
 
 export function addCompletion(program: Command): void {
@@ -47,7 +51,8 @@ async function complete(program: Command, words: readonly string[]): Promise<voi
   if (place.isShells) printLine(FILES);
   const live = place.live === undefined ? [] : await ask(place);
   print(place, [...place.candidates, ...live]);
-  // A cluster that does not answer would be waited for.
+  // Exit explicitly, because a pending request to an unreachable cluster would keep the process
+  // alive.
   process.exit(0);
 }
 
@@ -57,7 +62,7 @@ async function ask(place: Completion): Promise<readonly Candidate[]> {
     const client = connect(place.endpoints, { failFast: true, timeoutMs: ASK_MS_MAX });
     return await Promise.race([liveNames(client, place), sleep(ASK_MS_MAX, [])]);
   } catch {
-    // Whatever went wrong, the next command will tell.
+    // Completion must not print errors. The next real command will report the failure.
     return [];
   }
 }
@@ -70,19 +75,21 @@ function print({ word, before }: Completion, candidates: readonly Candidate[]): 
 }
 
 /**
- * The scripts that shells source. They know nothing of Rollcall's commands: they hand over the words typed so far
- * and show what comes back, a candidate a line with its description after a tab; `:files` leaves it to the shell.
+ * The supported shells. Their completion scripts know nothing about Rollcall's commands: they pass
+ * the words typed so far to `__complete`, which prints one candidate per line with its description
+ * after a tab, or `:files` to request the shell's own file completion.
  */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 
 type Shell = (typeof SHELLS)[number];
 
-/** Instead of candidates. */
+/** Printed instead of candidates to make the shell fall back to file completion. */
 const FILES = ':files';
 
 /**
- * Bash cuts words at colons and the like, and replaces only the last piece: the words are read from the line
- * itself, and what precedes the last piece is taken off again.
+ * Bash splits words at colons and similar characters, and replaces only the last part. The script
+ * therefore reads the words from the raw command line, and strips everything before that last part
+ * from each candidate.
  */
 const BASH = `# rollcall: completion for bash. Use: source <(rollcall completion bash)
 _rollcall() {
@@ -162,23 +169,26 @@ interface Candidate {
   readonly about: string;
 }
 
-/** Names in the cluster. */
+/** The kinds of names that completion looks up in the running cluster. */
 type LiveKind = ('services' | 'instances' | 'ids' | 'sessions' | 'paths' | 'members') | 'revisions';
 
 export interface Completion {
-  /** What is being typed. */
+  /** The partial word that is being completed. */
   readonly word: string;
-  /** What stands in front of it within the same word, as in --output=js. */
+  /** Text that precedes `word` in the same argument, such as `--output=` in `--output=js`. */
   readonly before: string;
   readonly candidates: readonly Candidate[];
   readonly live?: LiveKind;
-  /** Whose ids, where `live` is `ids`. */
+  /** The service whose instance IDs are completed, if `live` is `ids`. */
   readonly service?: string | undefined;
-  /** Of whose values, where `live` is `revisions`. */
+  /** The node whose revisions are completed, if `live` is `revisions`. */
   readonly path?: string | undefined;
-  /** Completed by the shell itself: files, or a command. */
+  /** Set if the shell should apply its default completion, for file names or another command. */
   readonly isShells?: true;
-  /** As typed; unset: wherever commands look. */
+  /**
+   * The value of --endpoints on the command line. If undefined, the default endpoint lookup
+   * applies.
+   */
   readonly endpoints: string | undefined;
 }
 
@@ -195,7 +205,9 @@ const LIVE_OPTIONS: Readonly<Record<string, LiveKind>> = {
   id: 'ids',
   endpoints: 'members',
 };
-/** Total: a new balancer is completed too. */
+/**
+ * Descriptions of the balancing policies. The Record type forces an entry for every new balancer.
+ */
 const POLICIES: Readonly<Record<BalancerName, string>> = {
   p2c: 'of two random ones, the one with fewer requests under way',
   'p2c-ewma': 'of two random ones, the one with less latency and requests under way',
@@ -206,20 +218,21 @@ const POLICIES: Readonly<Record<BalancerName, string>> = {
   rendezvous: 'the same key on the same instance, and the fewest keys move',
 };
 
-/** What was typed before the word in question. */
+/** The parsed command line up to, but not including, the word that is being completed. */
 interface Typed {
   readonly command: Command;
   readonly positionals: readonly string[];
-  /** Its value comes next. */
+  /** The option whose value is expected next, if any. */
   readonly option: Option | undefined;
   readonly endpoints: string | undefined;
-  /** After --: a command line of its own. */
+  /** True after `--`, where the command line of another program begins. */
   readonly isForeign: boolean;
 }
 
 /**
- * What fits where somebody pressed Tab, read off commander's own tree, so that a new command or option is completed without a word here.
- * `words`: after the program's name; the last one is being typed, and may be empty.
+ * Determines how to complete the last word. Candidates come from commander's command tree, so new
+ * commands and options need no changes here.
+ * `words` are the arguments after the program name; the last one is being typed and may be empty.
  */
 export function completionOf(program: Command, words: readonly string[]): Completion {
   const typed = read(program, words.slice(0, -1));
@@ -310,7 +323,7 @@ function argumentAt({ registeredArguments }: Command, index: number): Argument |
   return registeredArguments[index] ?? (last?.variadic ? last : undefined);
 }
 
-/** Its own and the global ones, by their long names. */
+/** Returns the long names of the command's own options and of the global options. */
 function flagsOf(command: Command): Candidate[] {
   const help = command.createHelp();
   const options = [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)];
@@ -333,7 +346,10 @@ const NAMES: Readonly<Record<LiveKind, Names>> = {
 
 const PLAIN = /^[\p{L}\p{N}._/:@%+,][\p{L}\p{N}._/:@%+,=-]*$/u;
 
-/** Whole words, without what they begin with being checked. */
+/**
+ * Looks up candidate names in the cluster. Returns complete words; the caller filters them by
+ * prefix.
+ */
 export async function liveNames(client: Client, at: Completion): Promise<readonly Candidate[]> {
   if (at.live === undefined) return [];
   const names = await NAMES[at.live](client, at);
@@ -348,7 +364,7 @@ async function services(client: Client): Promise<Candidate[]> {
   }));
 }
 
-/** The service first, then its ids. */
+/** Completes SERVICE/ID: service names before the slash, that service's instance IDs after it. */
 async function instances(client: Client, { word }: Completion): Promise<Candidate[]> {
   const slash = word.indexOf('/');
   if (slash < 0) {
@@ -372,7 +388,10 @@ async function idsOf(client: Client, service: string): Promise<Candidate[]> {
   }));
 }
 
-/** Who left is asked about most: why, and whether it is kept off. The last departure of an id tells. */
+/**
+ * Returns the IDs of departed instances with the reason for their latest departure. Users often ask
+ * why an instance left and whether it is blocked.
+ */
 async function goneFrom(client: Client, service: string): Promise<Candidate[]> {
   const departures = await client.admin.departures(service);
   const reasons = new Map(departures.map(({ id, reason }) => [id, reason]));
@@ -384,11 +403,14 @@ async function sessions(client: Client): Promise<Candidate[]> {
   return found.map(({ id, label }) => ({ value: describeSession(id), about: label }));
 }
 
-/** What is in the folder that was typed; one that has children also with a slash, to go on. */
+/**
+ * Returns the children of the path typed so far. A node that has children is also offered with a
+ * trailing slash, so that completion can continue.
+ */
 async function paths(client: Client, { word }: Completion): Promise<Candidate[]> {
   const folder = word.endsWith('/') && word !== ROOT ? word.slice(0, -1) : parentOf(word);
   const typed = word.slice(word.lastIndexOf('/') + 1);
-  // Names are listed in order: those before what was typed are passed over.
+  // Children are listed in sorted order, so skip those that sort before the typed prefix.
   const after = typed === '' ? undefined : typed.slice(0, -1);
   const limit = 2 * COMPLETIONS_MAX;
   const { nodes } = await client.list(folder, after === '' ? { limit } : { after, limit });
@@ -399,7 +421,7 @@ async function paths(client: Client, { word }: Completion): Promise<Candidate[]>
   });
 }
 
-/** Of the values that stood there. */
+/** Returns the revisions of the node's previous values. */
 async function revisions(client: Client, { path = ROOT }: Completion): Promise<Candidate[]> {
   const values = await client.history(path);
   const earlier = values.filter(({ end }) => end !== undefined);
@@ -413,7 +435,7 @@ function parentOf(word: string): string {
   return word.startsWith('/') ? (parentPath(word) ?? ROOT) : ROOT;
 }
 
-/** The last of a list that is typed with commas. */
+/** Completes the last entry of a comma-separated list of member addresses. */
 async function members(client: Client, { word }: Completion): Promise<Candidate[]> {
   const typed = word.slice(0, word.lastIndexOf(',') + 1);
   const found = await client.members();

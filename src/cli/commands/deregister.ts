@@ -1,6 +1,7 @@
 /**
- * `rollcall deregister SERVICE/ID`: takes an instance off the roll; with `--for` its id is kept off too. `--suspects SERVICE`:
- * all of a service that nobody has heard of. The processes themselves are not touched.
+ * `rollcall deregister`, `drain` and `undrain`. `deregister SERVICE/ID` removes an instance from
+ * the catalog, and with `--for` also blocks its ID. `--suspects SERVICE` removes all suspects of a
+ * service. The server processes are not affected.
  */
 
 import { InvalidArgumentError } from 'commander';
@@ -90,7 +91,8 @@ async function runSuspects(
     client.instances(service),
     client.admin.suspects(service),
   ]);
-  // Only the catalog has those from a backup, and only the suspect table has the unlisted ones.
+  // Merge both sources: suspects restored from a backup are only in the catalog, and unlisted
+  // suspects are only in the suspect table.
   const all = [
     ...instances.filter(({ suspect }) => suspect),
     ...remembered.map((one) => one.instance),
@@ -228,7 +230,10 @@ async function standingOverride(client: Client, name: InstanceName): Promise<Ove
   throw new Failure(message, hint);
 }
 
-/** What comes of it is up to the instance. */
+/**
+ * Describes the override that was removed. It does not state the resulting state, which depends on
+ * the instance.
+ */
 function describeLift({ action, actor, reason }: OverrideView): string {
   const by = `${actor || 'somebody'}${reason === '' ? '' : `: "${reason}"`}`;
   return action === 'drain'

@@ -1,4 +1,6 @@
-/** `rollcall dev`: a cluster of real members on this machine, for programs under development. */
+/**
+ * `rollcall dev`: runs a cluster of real member processes on this machine, for local development.
+ */
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +40,7 @@ interface DevFlags {
   readonly logLevel: string;
   readonly demo?: true;
   readonly release?: true;
-  /** Of doors. */
+  /** The flags of the compatibility APIs, such as `--zookeeper` and `--zookeeper-port`. */
   readonly [flag: string]: unknown;
 }
 
@@ -108,7 +110,10 @@ async function runDev(flags: DevFlags): Promise<void> {
   });
 }
 
-/** A cluster may get more members. With fewer it would wait for the others. */
+/**
+ * Throws if the data directory belongs to a larger cluster. A cluster can grow, but if started with
+ * fewer members it would wait for the missing ones.
+ */
 function checkKept(folder: string, members: number): void {
   const plans = planMembers(MEMBERS_MAX, BASE_PORT);
   const kept = plans.filter(({ name }) => existsSync(join(folder, name))).length;
@@ -119,7 +124,10 @@ function checkKept(folder: string, members: number): void {
   );
 }
 
-/** Whoever names a port wants somebody to listen there. */
+/**
+ * Returns the compatibility APIs that the flags require. Specifying a port implies that its API is
+ * required.
+ */
 function guestsAsked(flags: DevFlags): AskedGuests {
   return Object.fromEntries(
     GUEST_DOORS.map(({ name }) => [

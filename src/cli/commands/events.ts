@@ -1,4 +1,7 @@
-/** `rollcall events`: what changed lately, on one time line: leaders, joins and departures in the mass, operators' acts, slow requests. */
+/**
+ * `rollcall events`: shows recent cluster events on one timeline (leader changes, bulk joins and
+ * departures, operator actions), the audit log and slow requests.
+ */
 import type {
   AuditView,
   Client,
@@ -141,7 +144,9 @@ function slowestOf(members: readonly MemberSlowRequests[]): Row[] {
   return rows.sort((a, b) => b.ms - a.ms);
 }
 
-/** Each once: a node with much data may have many children too. */
+/**
+ * Merges both lists without duplicates, because a node can have both much data and many children.
+ */
 function together(byBytes: readonly LargeNode[], byChildren: readonly LargeNode[]): LargeNode[] {
   const known = new Set(byBytes.map(({ path }) => path));
   return [...byBytes, ...byChildren.filter(({ path }) => !known.has(path))];

@@ -1,4 +1,7 @@
-/** `rollcall instances SERVICE`: who is here, in the order of joining. */
+/**
+ * `rollcall instances SERVICE`: lists the registered instances of a service in the order in which
+ * they joined.
+ */
 
 import { route } from '../../catalog/routing.js';
 import { isOfNew, splitOf } from '../../catalog/split.js';
@@ -42,7 +45,10 @@ const LISTING: Listing<Instance> = {
   name: ({ id }) => id,
 };
 
-/** The percentage of the users that the new version has now: a lone version serves all of them. */
+/**
+ * Returns the percentage of traffic that the new version currently receives. If only one version
+ * has endpoints, it receives all traffic.
+ */
 function effectiveShare(split: Split, instances: readonly Instance[]): number {
   const { endpoints, sides } = route(instances, split);
   const [first] = endpoints;
@@ -50,7 +56,10 @@ function effectiveShare(split: Split, instances: readonly Instance[]): number {
   return isOfNew(first, split) ? 100 : 0;
 }
 
-/** Adds the column USERS, with the share that each version has under the split. */
+/**
+ * Returns the listing with an extra USERS column, which shows each version's traffic share under
+ * the split.
+ */
 export function withSides(split: Split, instances: readonly Instance[]): Listing<Instance> {
   const weight = effectiveShare(split, instances);
   const value = (row: Instance): string =>

@@ -1,6 +1,7 @@
 /**
- * `rollcall lock NAME -- COMMAND`: runs COMMAND while nobody else in the cluster does, and as flock(1) ends. Invariant:
- * COMMAND has ended before the lock is given up, and before it can pass to another.
+ * `rollcall lock NAME -- COMMAND`: runs COMMAND under a distributed lock, with exit codes like
+ * those of flock(1). Invariant: COMMAND exits before the lock is released, and before another
+ * process can acquire it.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,7 +22,10 @@ import { WrongAddress } from '../hints/connection-failure.js';
 import { note, printable } from '../output.js';
 import { parseAtLeastOne, parseCount, parseName, parsePath, parseSpanOption } from '../parse.js';
 
-/** A cluster that does not answer must not keep us: the lock goes with its session. */
+/**
+ * Timeout for releasing the lock. An unreachable cluster must not block the exit: the lock is
+ * released anyway when its session expires.
+ */
 const RELEASE_MS_MAX = 2_000;
 const ANSWER_MS_MAX = 5_000;
 const AGAIN_MS = 1_000;
@@ -113,7 +117,10 @@ async function runLock(command: Command, request: Request): Promise<void> {
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
 
-/** Elsewhere -n says how many may hold it: whoever means that would hold a lock called 3, and run the name as a command. */
+/**
+ * Rejects `-n 3 NAME`. In other tools -n sets the number of holders; here it would acquire a lock
+ * named "3" and run NAME as the command.
+ */
 export function checkName({ path, flags }: Pick<Wanted, 'path' | 'flags'>): void {
   const [, number] = /^\/locks\/(\d+)$/.exec(path) ?? [];
   if (number === undefined || flags.nonblock !== true) return;
@@ -124,7 +131,10 @@ export function checkName({ path, flags }: Pick<Wanted, 'path' | 'flags'>): void
   );
 }
 
-/** The time that was given is for the lock; who waits for that without a limit waits for the cluster as well. */
+/**
+ * Waits until the client is connected. --timeout applies only to acquiring the lock. Without
+ * --timeout or -n, connecting is retried indefinitely too.
+ */
 async function reachCluster(
   command: Command,
   client: Client,
@@ -158,7 +168,8 @@ async function runHeld(
   const environment = {
     ...process.env,
     ROLLCALL_LOCK: path,
-    // Of several holders none has a token that is worth anything.
+    // A semaphore has no fencing token, because a token is meaningless with several concurrent
+    // holders.
     ROLLCALL_FENCING_TOKEN: 'fencingToken' in held ? String(held.fencingToken) : undefined,
   };
   const end = await runProgram(commandLine, { environment, over: doubt.end, gone: doubt.kill });
@@ -174,7 +185,10 @@ async function runHeld(
   );
 }
 
-/** Of the members that answer; one that refuses us does, too. */
+/**
+ * Returns whether a reachable member reports a quorum. An authentication or permission error counts
+ * as true, because the member did respond.
+ */
 async function hasQuorum(client: Client): Promise<boolean> {
   try {
     return (await client.status({ timeoutMs: STATUS_MS_MAX })).hasQuorum;
@@ -189,11 +203,11 @@ function parseLock(text: string): string {
   return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS);
 }
 
-/** Waits shorter than this are not mentioned. */
+/** Delay before telling the user that the command is waiting for the lock. */
 const SILENT_MS = 500;
-/** A cluster that is choosing its leader has one by then. */
+/** Long enough for a leader election to complete. */
 const ELECTION_MS = 1_000;
-/** Of a look at who holds it, once the time for the lock is over. */
+/** Timeout for looking up the lock holder after the acquire timeout has expired. */
 const LOOK_MS_MAX = 2_000;
 
 interface Wanted {
@@ -206,7 +220,10 @@ interface Wanted {
   };
 }
 
-/** Told to end while it waits, it leaves the line at once: the next one must not wait for our session. */
+/**
+ * Acquires the lock or a semaphore permit. On a termination signal it leaves the wait queue
+ * immediately, so that the next waiter does not have to wait for this session to expire.
+ */
 export async function acquire(client: Client, { path, flags }: Wanted): Promise<HeldLock | Permit> {
   const told = new AbortController();
   const release = onSignals(endingSignals(), (signal) => told.abort(signal));
@@ -231,8 +248,9 @@ export async function acquire(client: Client, { path, flags }: Wanted): Promise<
     if (told.signal.aborted) throw new Exit(EXIT.interrupted, '', '', told.signal.reason);
     if (inVain.signal.aborted) throw inVain.signal.reason;
     if (!isRollcallError(error, 'TIMEOUT')) throw error;
-    // Without a quorum nobody knows whether it is held: whoever takes that for a conflict runs his work nowhere.
-    // A cluster that has not answered the first look has had a part of its time.
+    // Report a conflict only if the lock is known to be held. Without a quorum that is unknown, and
+    // a false conflict could make every machine skip the job. Time spent on an unanswered first
+    // lookup counts against this lookup's timeout.
     const timeoutMs = LOOK_MS_MAX - Math.max(0, performance.now() - silentSince);
     if (timeoutMs <= 0) throw error;
     const holder = await holderOf(client, path, { timeoutMs }).catch(() => Promise.reject(error));
@@ -250,7 +268,10 @@ export async function acquire(client: Client, { path, flags }: Wanted): Promise<
   }
 }
 
-/** Whoever does not want to wait need not wait for a deadline when it is known that nobody can give an answer. */
+/**
+ * For -n: aborts the acquisition when two consecutive checks, an election timeout apart, find no
+ * quorum, instead of waiting for the request deadline.
+ */
 async function giveUpWithoutQuorum(
   client: Client,
   inVain: AbortController,
@@ -266,7 +287,10 @@ async function giveUpWithoutQuorum(
   setTimeout(again, ELECTION_MS).unref();
 }
 
-/** What it waits for, on stderr, until `over` aborts. Answers whether somebody holds it; undefined: nobody could say. */
+/**
+ * Prints to stderr what the command is waiting for, unless `finished` aborts first. Returns whether
+ * the lock is held, or undefined if the cluster did not respond.
+ */
 async function sayWhy(
   client: Client,
   path: string,
@@ -283,7 +307,10 @@ async function sayWhy(
   }
 }
 
-/** By its own words; undefined: nobody has it. Rejects when the cluster does not confirm that. */
+/**
+ * Returns the lock holder's self-description, or undefined if the lock is free. Rejects if the
+ * cluster cannot confirm either.
+ */
 export async function holderOf(
   client: Client,
   path: string,
@@ -293,16 +320,23 @@ export async function holderOf(
   return holder && Buffer.from(holder.value).toString();
 }
 
-/** Of the session's timeout: a new leader is found several times over by then. */
+/**
+ * Fraction of the session timeout without confirmation after which COMMAND is terminated. That is
+ * enough time for several leader elections.
+ */
 const DOUBT_SHARE = 2 / 3;
 const LOOK_MS = 100;
-/** To tidy up after a lock that was taken away by force: somebody else may have it already. */
+/**
+ * Time that COMMAND gets to clean up after the lock was forcibly released. It is short because
+ * another process may already hold the lock.
+ */
 const FORCED_MS = 1_000;
 
 /**
- * Whether a lock is still ours, in time for COMMAND to end before somebody else can have it. A lock goes with its
- * session, and the session when the cluster has heard nothing of it for its timeout. So COMMAND is told to end well
- * before, while there is time to tidy up, and killed when the lock is no longer certain: then `held` aborts.
+ * Monitors the lock so that COMMAND exits before another process can acquire it. The lock is lost
+ * with its session, which expires when the cluster receives no heartbeat for the session timeout.
+ * COMMAND is therefore asked to terminate well before that, while it can still clean up, and is
+ * killed when `lockSignal` aborts because ownership is no longer certain.
  */
 function watchDoubt(client: Client, held: AbortSignal) {
   const end = new AbortController();
@@ -310,7 +344,8 @@ function watchDoubt(client: Client, held: AbortSignal) {
   let forced: NodeJS.Timeout | undefined;
   const look = setInterval(() => {
     const { sessions } = client.describe();
-    // A process that stood still has no time to tidy up: then `held` aborts at the same moment.
+    // If this process was paused, there is no time to clean up: `lockSignal` aborts at the same
+    // moment.
     if (sessions.some(({ ageMs, timeoutMs }) => ageMs > timeoutMs * DOUBT_SHARE)) end.abort();
   }, LOOK_MS);
   const lost = (): void => {
@@ -321,9 +356,9 @@ function watchDoubt(client: Client, held: AbortSignal) {
   };
   held.addEventListener('abort', lost, { once: true });
   return {
-    /** COMMAND is to end. */
+    /** Aborted when COMMAND should terminate gracefully. */
     end: end.signal,
-    /** COMMAND must have ended by now: it is killed. */
+    /** Aborted when COMMAND must be killed. */
     kill: kill.signal,
     [Symbol.dispose]: () => {
       clearInterval(look);
@@ -340,14 +375,14 @@ export class HeldElsewhere extends Exit {}
 /** Identities of a caller without credentials, which must authenticate before it can get a role. */
 const NAMELESS = /^(ip:|anonymous$)/;
 
-/** The client's identity if `error` is DENIED because a grant for the lock is missing. */
+/** Returns the client's identity if `error` is DENIED because a grant for the lock is missing. */
 export async function deniedIdentity(
   client: Client,
   error: unknown,
   path: string,
 ): Promise<string | undefined> {
   if (!isRollcallError(error, 'DENIED')) return undefined;
-  // A node that does not exist has no access list, so only grants decide the verdict.
+  // Probe a path that does not exist: it has no ACL, so only role grants affect the decision.
   const probe = childPath(grantPath(path), 'lock-');
   const explain = (verb: 'read' | 'write') =>
     client.admin.access.explain({ verb, path: probe }, { timeoutMs: STATUS_MS_MAX });
@@ -357,14 +392,15 @@ export async function deniedIdentity(
 }
 
 /**
- * Cron jobs ignore the exit code that says that another holds the lock, so no other failure may end with it.
- * `identity` is the result of `deniedIdentity`.
+ * Maps errors to exit codes so that only a lock conflict uses the conflict exit code, which cron
+ * jobs ignore. `identity` is the result of `findDeniedIdentity`.
  */
 export function lockFailure(error: unknown, path: string, identity?: string): unknown {
   if (error instanceof HeldElsewhere) return error;
-  // Only a failure with a code of its own names where we looked.
+  // The endpoints can be left empty: only failures with a dedicated exit code mention them, and
+  // those are returned unchanged.
   const { message, hint, exitCode } = describeFailure(error, '');
-  // The message of this error includes its hint.
+  // The message of this error already includes its hint.
   if (isRollcallError(error) && error.reason === 'LIMIT_MISMATCH')
     return new Exit(exitCode, message);
   if (exitCode !== EXIT.failure) return error;
@@ -374,7 +410,10 @@ export function lockFailure(error: unknown, path: string, identity?: string): un
   return new Exit(EXIT.notRun, `${identity} may not hold the lock ${path}`, fix);
 }
 
-/** Not for the node in the line: that has another name each time. */
+/**
+ * Returns the path that a grant for this lock should cover. The waiter's own node is unsuitable,
+ * because its name changes every time.
+ */
 function grantPath(path: string): string {
   return isWithin(path, LOCKS) ? LOCKS : path;
 }

@@ -1,4 +1,7 @@
-/** `rollcall members` and `upgrade`: the processes of the cluster, how far each is behind, and who they are to be. */
+/**
+ * `rollcall members` and `rollcall upgrade`: list the members with their replication lag, change
+ * the cluster membership, and raise the cluster version.
+ */
 
 import {
   behindOf,
@@ -138,7 +141,7 @@ export function addUpgrade(program: Command): void {
     ]);
 }
 
-/** Their texts say what helps. */
+/** Error codes whose messages already say what to do, so the CLI adds no hint. */
 const SELF_EXPLAINING: readonly ErrorCode[] = [
   'ID_IN_USE',
   'INVALID_ARGUMENT',
@@ -148,7 +151,10 @@ const SELF_EXPLAINING: readonly ErrorCode[] = [
   'NO_QUORUM',
 ];
 
-/** The leader says what comes of it, or would, and refuses with what is in the way. */
+/**
+ * Prints the leader's description of a membership change or its dry run. If the leader rejects the
+ * change, exits with the leader's reason.
+ */
 async function tell({ dryRun }: Flags, asked: Promise<string>): Promise<void> {
   const text = await asked.catch((error: unknown) => {
     if (!isRollcallError(error) || !SELF_EXPLAINING.includes(error.code)) throw error;

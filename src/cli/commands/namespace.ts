@@ -1,4 +1,7 @@
-/** `rollcall namespace`: the parts of a cluster that know nothing of each other. */
+/**
+ * `rollcall namespace`: creates, lists and removes namespaces, which are isolated partitions of one
+ * cluster.
+ */
 
 import type { NamespaceView } from '../../client/index.js';
 import { describeSize } from '../../format/units.js';
@@ -29,7 +32,7 @@ export function addNamespace(program: Command): void {
       ['rollcall --namespace staging access token create ci --role operator', 'a token for there'],
       ['rollcall --namespace staging tree quota / --nodes 10000', 'how much may stand there'],
     ]);
-  // They are managed from the default one, whichever the environment names.
+  // Namespaces are always managed from the default namespace, whatever ROLLCALL_NAMESPACE says.
   group.hook('preAction', () => {
     process.env.ROLLCALL_NAMESPACE = '';
   });

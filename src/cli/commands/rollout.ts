@@ -1,4 +1,7 @@
-/** `rollcall rollout start web version=8`: a new version gets its users step by step, and none when it fails more often than the old one. */
+/**
+ * `rollcall rollout`: canary releases. `rollout start web version=8` shifts traffic to a new
+ * version step by step, and rolls back if it performs worse than the old one.
+ */
 import { InvalidArgumentError, Option } from 'commander';
 import { describeStep, isOver, stepStatus } from '../../catalog/rollout.js';
 import { DEFAULT_LIMITS, type Verdict } from '../../catalog/rollout-verdict.js';
@@ -210,7 +213,10 @@ function limitParser(above: number, max: number): (text: string) => number | 'of
   };
 }
 
-/** An empty command, as from an unset shell variable, would succeed at every step. */
+/**
+ * Rejects an empty command, such as one from an unset shell variable, because it would succeed at
+ * every step.
+ */
 function parseCommand(text: string): string {
   if (text.trim() === '') throw new InvalidArgumentError('Expected a command.');
   return text;
@@ -230,25 +236,32 @@ function say(rollout: Rollout): void {
   printText(`${describeRollout(rollout)}; since ${describeTime(rollout.since, Date.now())}`);
 }
 
-/** Before anybody gets the version: one that nobody can take back is worse than none. */
+/**
+ * Checks that this client may take the rollout lock before any traffic is shifted. Otherwise the
+ * rollout would start with no process able to roll it back.
+ */
 async function checkMayLead(client: Client, service: string): Promise<void> {
   const path = rolloutLock(service);
   try {
     await (await client.lock(path).acquire({ timeoutMs: 0 })).release();
   } catch (error) {
-    // Somebody leads it already.
+    // A timeout means that another process holds the lock and already drives the rollout.
     if (isRollcallError(error, 'TIMEOUT')) return;
     throw lockFailure(error, path, await deniedIdentity(client, error, path));
   }
 }
 
-/** To the end of the rollout. `isPatient`: also while somebody else leads it. */
+/**
+ * Drives the rollout to completion. If another process drives it, returns at once, or with
+ * `waitForLock` stands by to take over.
+ */
 async function follow(
   client: Client,
   service: string,
   { isPatient, verify }: { readonly isPatient: boolean; readonly verify: Verify | undefined },
 ): Promise<void> {
-  // Users have the new version by now: whatever comes of this question, somebody must lead.
+  // Ignore lookup errors: the new version already has traffic, so some process must drive the
+  // rollout.
   const who = await holderOf(client, rolloutLock(service)).catch(() => undefined);
   if (who !== undefined) {
     if (!isPatient) return note(`it goes on: ${who} leads it`);
@@ -280,7 +293,10 @@ function tellEnd(service: string, rollout: Rollout | undefined): void {
   );
 }
 
-/** While nobody leads it, nobody takes a bad version back either. */
+/**
+ * Describes a rollout that no process drives, and how to continue it. In that state a failing
+ * version is not rolled back automatically.
+ */
 export function describeLeaderless(
   service: string,
   { requiresVerify }: Pick<Rollout, 'requiresVerify'>,

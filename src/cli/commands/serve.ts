@@ -1,4 +1,7 @@
-/** `rollcall serve`: one member of a cluster in this process. The member's code is loaded only here. */
+/**
+ * `rollcall serve`: runs one cluster member in this process. The server code is loaded lazily, so
+ * other commands do not pay for it.
+ */
 import { Option } from 'commander';
 import { DOORS } from '../../protocols/definitions.js';
 import type { Command } from '../context.js';
@@ -28,7 +31,10 @@ export function addServe(program: Command): void {
     ]);
 }
 
-/** No defaults here: what was not said must not look as if it had been. */
+/**
+ * Adds the member's configuration flags. They have no defaults here, so that an unset flag does not
+ * override the environment or the configuration file.
+ */
 export function addMemberFlags(command: Command): Command {
   command
     .option('--config <file>', 'YAML with settings named as these flags (ROLLCALL_CONFIG)')
@@ -91,7 +97,7 @@ export function addMemberFlags(command: Command): Command {
     .option('--log-level <level>', 'trace, debug, info, warn, error or silent (default: info)');
 }
 
-/** `rollcall config`: looks at a member's configuration without starting one. */
+/** `rollcall config`: validates a member's configuration without starting the member. */
 export function addConfig(program: Command): void {
   const config = program.child('config', 'check the configuration of a member');
   const check = config

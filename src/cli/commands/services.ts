@@ -1,4 +1,7 @@
-/** `rollcall services`: every service, and how its instances are; what one says to its callers, and who these are. */
+/**
+ * `rollcall services`: lists services with their health, shows and changes a service's settings,
+ * and lists the clients that watch it.
+ */
 
 import { InvalidArgumentError } from 'commander';
 import { rolloutOf } from '../../catalog/rollout.js';
@@ -197,7 +200,10 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
   if (undo !== undefined) note(printable(`if that is not the name you meant: ${undo}`));
 }
 
-/** Whoever sets a number expects an alarm. */
+/**
+ * Warns that metrics and alerts cover only the default namespace, because a user who sets --expect
+ * usually wants an alert.
+ */
 function noteUnwatched(): void {
   const namespace = process.env.ROLLCALL_NAMESPACE || DEFAULT_NAMESPACE;
   if (namespace === DEFAULT_NAMESPACE) return;
@@ -237,7 +243,10 @@ function collect(text: string, earlier: readonly string[] = []): string[] {
   return [...earlier, text];
 }
 
-/** How a service stands: its settings, who is there, who looks on, what operators said, who left lately. */
+/**
+ * The data behind `services show`: settings, instances, subscriber count, operator overrides and
+ * recent departures.
+ */
 type ServiceFacts = Awaited<ReturnType<typeof readFacts>>;
 
 async function showService(client: api.Client, service: string, output: Output): Promise<void> {
@@ -320,13 +329,13 @@ function statesOf(instances: readonly api.Instance[]): [string, number][] {
     .filter(([, number]) => number > 0);
 }
 
-/** "3: 2 UP, 1 DRAINING". */
+/** Formats the instance count by state, for example "3: 2 UP, 1 DRAINING". */
 export function describeInstances(instances: readonly api.Instance[]): string {
   const states = statesOf(instances).map(([state, number]) => `${number} ${state}`);
   return states.length === 0 ? 'none' : `${instances.length}: ${states.join(', ')}`;
 }
 
-/** How many for which reason, and the latest of them. */
+/** Summarizes departures: the count per reason, and the most recent one. */
 export function describeDepartures(departures: readonly api.DepartureView[], now: number): string {
   const last = departures.at(-1);
   if (last === undefined) return 'none recorded';
@@ -340,9 +349,9 @@ export function describeDepartures(departures: readonly api.DepartureView[], now
 interface SettingsFlags {
   readonly policy?: string;
   readonly minimumHealthy?: number;
-  /** In milliseconds. 0 turns suspects off. */
+  /** In milliseconds. 0 disables suspects. */
   readonly suspectTimeout?: number;
-  /** 0: nobody says any more. */
+  /** Expected number of UP instances. 0 removes the setting. */
   readonly expect?: number;
   readonly field?: Readonly<Record<string, string>>;
   readonly unset?: readonly string[];
@@ -361,7 +370,10 @@ export function changedSettings(before: Settings, flags: SettingsFlags): Setting
   };
 }
 
-/** The command that takes back what these flags set for a service that had no settings; undefined: they set nothing. */
+/**
+ * Returns the command that undoes these flags for a service that had no settings, or undefined if
+ * they set nothing.
+ */
 export function undoing(service: string, flags: SettingsFlags): string | undefined {
   const { policy, minimumHealthy, suspectTimeout, expect, field } = flags;
   const back = [
@@ -386,7 +398,7 @@ function describeSuspectTimeout({ fields }: Settings): string {
 const describeExpected = (instances: number): string =>
   instances === 0 ? 'any number' : `${instances}`;
 
-/** A line for each setting that differs; none when all are equal. */
+/** Returns one line for each setting that differs. */
 export function describeDifference(before: Settings, after: Settings): string[] {
   const lines = [
     line('policy', describePolicy(before.policy), describePolicy(after.policy)),
@@ -444,7 +456,7 @@ function worstFirst(members: readonly api.MemberCallers[]): Row[] {
   return rows.sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs);
 }
 
-/** "812 callers: 809 current, 2 behind, 1 stale". */
+/** Formats the caller totals, for example "812 callers: 809 current, 2 behind, 1 stale". */
 function describeCounts(members: readonly Pick<api.MemberCallers, 'counts'>[]): string {
   const sum = (state: api.CallerState) =>
     members.reduce((total, { counts }) => total + counts[state], 0);

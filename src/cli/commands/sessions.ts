@@ -1,4 +1,7 @@
-/** `rollcall sessions`: who is connected, and what dies with each. */
+/**
+ * `rollcall sessions`: lists client sessions, shows the ephemeral nodes that one owns, and revokes
+ * sessions.
+ */
 
 import type { Client, SessionDetails, SessionSummary } from '../../client/index.js';
 import { servicePath } from '../../codec/instance.js';
@@ -122,7 +125,7 @@ async function readSessions(client: Client, options: SessionsOptions): Promise<S
   return found;
 }
 
-/** Sessions that hold an instance of the service. */
+/** Returns the IDs of the sessions that own an instance of the service. */
 async function ownersOf(client: Client, service: string): Promise<Set<number>> {
   const owners = new Set<number>();
   try {
@@ -171,7 +174,7 @@ async function runRevoke(client: Client, id: number, options: Flags): Promise<vo
   const instances = instancesAmong(session.paths);
   const impacts = await impactOf(client, instances);
   const { reason, dryRun } = options;
-  // What a client calls itself must not drive the terminal.
+  // Escape the label: it is chosen by the client and could contain terminal control sequences.
   const label = session.label && ` (${printable(session.label)})`;
   const head = `session ${describeSession(id)}${label}`;
   if (dryRun) printLine(`${head} would be revoked: ${whatGoes(session.nodes, instances.length)}`);
@@ -182,7 +185,9 @@ async function runRevoke(client: Client, id: number, options: Flags): Promise<vo
   for (const impact of impacts) printText(describeImpact(impact));
 }
 
-/** "3 nodes go, 2 instances among them". */
+/**
+ * Describes what revoking a session deletes, for example "3 nodes deleted, including 2 instances".
+ */
 export function whatGoes(nodes: number, instances: number): string {
   if (nodes === 0) return 'it has no nodes';
   const among = instances === 0 ? '' : `, ${count(instances, 'instance')} among them`;

@@ -1,4 +1,7 @@
-/** `rollcall split SERVICE version=8 --weight 5`: two versions side by side, and how many of the users have the new one. */
+/**
+ * `rollcall split SERVICE version=8 --weight 5`: traffic splitting between two versions of a
+ * service, by a sticky percentage of users.
+ */
 
 import { InvalidArgumentError } from 'commander';
 import { route } from '../../catalog/routing.js';
@@ -74,7 +77,10 @@ async function runSplit(
   for (const line of describe(after, split)) printText(line);
 }
 
-/** Without `--yes`, refuses to move traffic to a side with only suspects. A dry run only warns. */
+/**
+ * Wraps a split change so that it fails without `--yes` if it moves traffic to a version that has
+ * only suspects. A dry run only warns.
+ */
 function withConfirmation(next: Next, { yes, dryRun }: SplitFlags): Next {
   return (served, before) => {
     const after = next(served, before);
@@ -97,7 +103,10 @@ function parseShare(text: string): number {
   throw new InvalidArgumentError(`Expected ${SHARE}.`);
 }
 
-/** Undefined: it is only to be shown. */
+/**
+ * Returns the split change that the arguments request, or undefined if the split should only be
+ * shown.
+ */
 function nextOf(version: string | undefined, { weight, end: isEnd }: SplitFlags) {
   if (isEnd && (version !== undefined || weight !== undefined))
     throw new UsageError('--end takes neither a version nor a weight', 'leave them out');
@@ -110,7 +119,7 @@ function nextOf(version: string | undefined, { weight, end: isEnd }: SplitFlags)
   return undefined;
 }
 
-/** The healthy instances of each version. */
+/** Returns the JSON output: the split and the IDs of each version's healthy instances. */
 function rowOf({ service, instances }: Served, split: Split | undefined): object {
   if (split === undefined) return { service, split: null };
   const up = instances.filter(isHealthy);
@@ -119,7 +128,9 @@ function rowOf({ service, instances }: Served, split: Split | undefined): object
   return { service, split, new: ids(true), old: ids(false) };
 }
 
-/** What the users get, and how much each server has to do for them. */
+/**
+ * Describes the split: each version's share of users, and the resulting share of calls per server.
+ */
 export function describe({ service, instances }: Served, split: Split | undefined): string[] {
   if (split === undefined) return [`${service}: no split`];
   const name = nameOf(split);
@@ -150,7 +161,10 @@ export function describe({ service, instances }: Served, split: Split | undefine
   ];
 }
 
-/** For an idle side, the endpoints that it would have with a share. */
+/**
+ * Returns the endpoints of each version. For a version with no traffic, returns those that it would
+ * have if it had some.
+ */
 function endpointsBySide(instances: readonly Instance[], split: Split) {
   const { endpoints, idle } = route(instances, split);
   const of = (side: Side): readonly Instance[] => {
@@ -160,7 +174,7 @@ function endpointsBySide(instances: readonly Instance[], split: Split) {
   return { old: of('old'), new: of('new') };
 }
 
-/** "2 servers", "3 suspects", or "2 servers and 3 suspects". */
+/** Formats an endpoint count: "2 servers", "3 suspects" or "2 servers and 3 suspects". */
 function countServers(endpoints: readonly Instance[]): string {
   const healthy = endpoints.filter(isHealthy).length;
   const suspects = endpoints.length - healthy;

@@ -1,4 +1,6 @@
-/** `rollcall status`: is the cluster able to decide, and does every member do its part? */
+/**
+ * `rollcall status`: reports whether the cluster has a quorum and whether every member is healthy.
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
@@ -43,7 +45,7 @@ import { watchStatus } from '../status/live.js';
 interface StatusFlags {
   readonly output: Output;
   readonly wait?: true;
-  /** In milliseconds; true: as often as usual. */
+  /** Refresh interval in milliseconds, or true for the default interval. */
   readonly watch?: number | true;
   readonly timeout?: number;
 }
@@ -83,7 +85,7 @@ export function addStatus(program: Command): void {
 
 const WATCH_MS = 2_000;
 
-/** What `status --watch` was called before. */
+/** Adds `rollcall top`, a hidden alias that keeps the old name of `status --watch` working. */
 export function addTop(program: Command): void {
   program
     .child('top', 'the same as `rollcall status --watch`', { hidden: true })
@@ -124,7 +126,10 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
   if (troubles.length > 0) throw new Failure(troubles.join('\n'));
 }
 
-/** `unhealthy`: undefined when nobody could say. */
+/**
+ * Returns the JSON output of `status`. `unhealthy` is undefined if no member could report service
+ * health.
+ */
 export function statusJson(
   { standing, members: all }: Picture,
   unhealthy: readonly ServiceSummary[] | undefined,
@@ -177,7 +182,10 @@ const detailsOf = (status: MemberStatusView): readonly (readonly [string, string
   ['checkpoint', `of revision ${status.checkpointIndex}, at ${status.name}`],
 ];
 
-/** The member that says so may be cut off itself, and the others may have a quorum. */
+/**
+ * Creates the error for a missing quorum. The reporting member may itself be partitioned while the
+ * others have a quorum, and the message reflects that.
+ */
 export function noQuorum({ standing, members }: Picture): Exit {
   const { name } = standing;
   const message = isWithoutQuorum(standing, members)
@@ -202,13 +210,13 @@ function openPortsNote(open: readonly MemberView[]): string {
 }
 
 const POLL_MS = 250;
-/** A member that hangs must not hold up the question to the next. */
+/** Timeout of each status request, so that a hung member does not block querying the next one. */
 const CALL_MS = 2_000;
 
 /**
- * Waits until the cluster can do without any one of its members: then the next may be started again. `timeoutMs` unset:
- * as long as it takes, since whoever goes on too early stops the cluster. `told`: what it waits for, whenever that is
- * another thing.
+ * Waits until the cluster can tolerate the loss of any one member, so that the next member can be
+ * restarted. By default it waits indefinitely, because continuing too early would cost the quorum.
+ * `onBlocked` is called whenever the reason for waiting changes.
  */
 export async function untilWhole(
   client: Client,
@@ -238,7 +246,7 @@ export async function untilWhole(
   }
 }
 
-/** Undefined: none answers. */
+/** Reads the cluster status, or returns undefined if no member responds. */
 async function look(client: Client): Promise<Picture | undefined> {
   try {
     return await readPicture(client, { timeoutMs: CALL_MS });

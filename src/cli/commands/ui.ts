@@ -1,4 +1,7 @@
-/** `rollcall ui`: the page of the cluster in a browser, through this command with its context, token and TLS. */
+/**
+ * `rollcall ui`: opens the web UI in a browser, through a local reverse proxy that adds the CLI's
+ * context, token and TLS settings.
+ */
 
 import { spawn } from 'node:child_process';
 import { randomBytes, timingSafeEqual } from 'node:crypto';
@@ -41,7 +44,7 @@ async function showPage(client: Client): Promise<void> {
   door.close();
 }
 
-/** How often it is asked who the members are: one that was added is found by then. */
+/** How often the member list is refreshed, so that newly added members are found. */
 const MEMBERS_AGE_MS = 10_000;
 
 async function termsOf(client: Client): Promise<RelayTerms> {
@@ -57,7 +60,8 @@ async function termsOf(client: Client): Promise<RelayTerms> {
     places: async () => {
       if (performance.now() - askedAtMs < MEMBERS_AGE_MS) return known;
       askedAtMs = performance.now();
-      // Those that are known go on: the page must not wait until somebody answers.
+      // Refresh in the background and return the cached list, so that UI requests never wait for
+      // the cluster.
       void placesOf(client).then(
         (places) => {
           known = places;
@@ -79,7 +83,10 @@ async function placesOf(client: Client): Promise<readonly string[]> {
   return members.map(({ httpAddress }) => httpAddress).filter((place) => place !== '');
 }
 
-/** Without a screen nothing is tried: the address is printed in any case. */
+/**
+ * Tries to open the URL in a browser, unless there is no display. The caller prints the URL in any
+ * case.
+ */
 function openBrowser(address: string): void {
   const { platform, env } = process;
   const command = commandFor(platform);
@@ -101,15 +108,16 @@ const HOST = '127.0.0.1';
 const SECRET_BYTES = 32;
 
 export interface UiDoor {
-  /** For one browser, once. */
+  /** The single-use login URL. */
   readonly address: string;
   close(): void;
 }
 
 /**
- * At a free port of 127.0.0.1, which every user and every web page here can reach. So it admits the one browser that comes with an address
- * which is good once, and no page but its own. The browser sends its cookie to every other port
- * of 127.0.0.1 too, so anything but the UI's files also needs a key from origin-scoped storage.
+ * Starts the proxy's HTTP server on a free port of 127.0.0.1. Every local user and web page can
+ * reach that port, so the server admits only the browser that opens a single-use URL, and only
+ * same-origin requests. Browsers also send the cookie to all other ports of 127.0.0.1, so
+ * everything except the UI's static files also requires a key from origin-scoped storage.
  */
 export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
   const [key, secret, relayKey] = [1, 2, 3].map(() =>
@@ -133,7 +141,7 @@ export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
     const isFile = request.method === 'GET' && UI_FILE.test(request.url!);
     const hasKey = isSame(String(request.headers[UI_RELAY_HEADER]), relayKey!);
     if (!isKnown || !(isFile || hasKey)) return refuse(response, USED);
-    // What goes wrong between here and a browser that has gone is nobody's business.
+    // A failure here means that the browser has disconnected, so there is nothing to report.
     relay.pass(request, response).catch(() => response.destroy());
   });
   await new Promise<void>((resolve, reject) => {
@@ -149,19 +157,29 @@ export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
   };
 }
 
-/** A URL parser takes "//host" and "/\host" for another authority. */
+/**
+ * Matches an origin-form request target. It excludes "//host" and "/\host", which URL parsers treat
+ * as another authority.
+ */
 const ORIGIN_FORM = /^\/(?![/\\])/;
-/** The files that a browser loads without a script, and that members serve to everybody. */
+/**
+ * The UI's static files. Browsers load them without custom headers, and members serve them without
+ * authentication.
+ */
 const UI_FILE = /^\/(ui(\/(assets\/[\w-]+\.\w+)?)?)?(\?|$)/;
 
 const USED = 'This address works once, in one browser. Run `rollcall ui` again for another one.';
 
-/** A web site may let its name lead here, and any page may send what it likes. */
+/**
+ * Protects against DNS rebinding and cross-site request forgery. Returns an error message if the
+ * request is not from the UI itself.
+ */
 function problemIn({ headers, method }: IncomingMessage, place: string): string | undefined {
   const { host, origin } = headers;
   const site = headers['sec-fetch-site'];
   const isElsewhere = host !== place || (origin !== undefined && origin !== `http://${place}`);
-  // A link from elsewhere opens the page; what it shows stays in it.
+  // A cross-site GET is allowed: a link may open the UI, but the linking site cannot read the
+  // response.
   const isStranger = method !== 'GET' && site !== undefined && site !== 'same-origin';
   return isElsewhere || isStranger ? 'Only the page itself may ask here.' : undefined;
 }
@@ -176,7 +194,10 @@ function isSame(shown: string, known: string): boolean {
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
-/** Not a redirect: a browser that was sent here by another program would not show the cookie on its way. */
+/**
+ * Sets the session cookie and navigates to the UI with a meta refresh. An HTTP redirect would not
+ * work: in a navigation started by another program, the browser omits SameSite=Strict cookies.
+ */
 function admit(response: ServerResponse, cookie: string, relayKey: string | undefined): void {
   const script =
     relayKey === undefined
@@ -198,21 +219,30 @@ function refuse(response: ServerResponse, why: string, status = 403): void {
 }
 
 interface RelayTerms {
-  /** Where members answer over HTTP: HOST:PORT. */
+  /** Returns the HTTP addresses (HOST:PORT) of the members. */
   readonly places: () => Promise<readonly string[]>;
-  /** What is shown to the member there. Throws where that must not be. */
+  /**
+   * Returns the credential and namespace headers for a member. Throws if the token must not be sent
+   * to that address.
+   */
   readonly headersFor: (place: string) => Readonly<Record<string, string>>;
-  /** Undefined: without TLS. */
+  /** Returns the TLS context. Undefined if TLS is not used. */
   readonly secureContext: (() => SecureContext) | undefined;
 }
 
-/** One that is well answers in some milliseconds, and after a second it says why it cannot. */
+/**
+ * Timeout of a read. A healthy member responds within milliseconds, or returns an error after a
+ * second.
+ */
 const READ_MS_MAX = 3_000;
-/** A change waits for a majority. */
+/** Timeout of a write, which has to wait for a quorum. */
 const CHANGE_MS_MAX = 30_000;
-/** Streams say every five seconds that they live. */
+/** Idle timeout of a streamed response. Members send a keep-alive every five seconds. */
 const SILENCE_MS_MAX = 8_000;
-/** What speaks of one connection, of the browser's own page, or of who asks, which the command line says itself. */
+/**
+ * Headers that the proxy does not forward: hop-by-hop headers, browser origin headers, and
+ * credentials, which the CLI supplies itself.
+ */
 const OWN_HEADERS = new Set([
   'host',
   'connection',
@@ -230,12 +260,13 @@ const OWN_HEADERS = new Set([
 ]);
 
 /**
- * Passes the page's requests to whichever member answers, with the token, the certificate and the namespace of the command line. A member
- * that dies or hangs is left for the next one; a change is sent a second time only when it certainly never arrived.
+ * Reverse proxy that forwards the web UI's requests to a reachable member, with the CLI's token,
+ * certificate and namespace. It fails over to the next member if one is down or hangs. A write is
+ * retried only if it certainly never arrived.
  */
 export class Relay {
   readonly #terms: RelayTerms;
-  /** The one that answered last. */
+  /** The member that responded last, which is tried first. */
   #preferred = '';
 
   constructor(terms: RelayTerms) {
@@ -273,7 +304,8 @@ export class Relay {
     const url = `${secureContext === undefined ? 'http' : 'https'}://${place}`;
     return new Promise((resolve, reject) => {
       const call = ask(url, {
-        // The target is never parsed as part of a URL, where it could name another host.
+        // Pass the target as `path`. If it were parsed as part of the URL, it could name another
+        // host.
         path,
         method,
         agent: false,
@@ -300,7 +332,8 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
   let bytes = 0;
   for await (const chunk of request) {
     bytes += chunk.length;
-    // What is more than a value may hold the member refuses, once it sees that.
+    // Stop buffering well above the node size limit. The member still sees enough to reject the
+    // body as too large.
     if (bytes <= 2 * NODE_DATA_BYTES_MAX) chunks.push(chunk);
   }
   return Buffer.concat(chunks);
@@ -315,7 +348,10 @@ function passedOn({ headers }: IncomingMessage): Record<string, string> {
   );
 }
 
-/** A member that falls silent ends the stream: the page asks again, and the next one answers. */
+/**
+ * Streams a member's response to the browser. If the member goes idle, the stream is closed, so
+ * that the UI reconnects and reaches another member.
+ */
 function send(answer: IncomingMessage, response: ServerResponse): void {
   const headers = Object.entries(answer.headers).filter(([name]) => !OWN_HEADERS.has(name));
   response.writeHead(answer.statusCode ?? 502, Object.fromEntries(headers));

@@ -1,4 +1,6 @@
-/** `rollcall wait SERVICE`: ends well as soon as what was waited for is so, and with 124 when it takes too long. */
+/**
+ * `rollcall wait SERVICE`: exits with 0 as soon as the condition is met, or with 124 on timeout.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
@@ -68,7 +70,7 @@ function goalOf({ min, for: what, id }: WaitFlags): Goal {
   return what === 'gone' ? { type: 'gone', id } : { type: 'up', id, min: min ?? 1 };
 }
 
-/** False: not in time. Rejects when the view itself fails. */
+/** Resolves to true once the goal is reached, or to false on timeout. Rejects if the view fails. */
 async function untilReached(discovery: Discovery, goal: Goal, timeoutMs: number): Promise<boolean> {
   const reached = new AbortController();
   const { signal } = reached;
@@ -81,7 +83,7 @@ async function follow(discovery: Discovery, goal: Goal): Promise<boolean> {
   return false;
 }
 
-/** A line whenever what there is to say changed. */
+/** Returns a listener that prints a progress line whenever its text changes. */
 function progress(service: string, goal: Goal): (set: InstanceSet) => void {
   let shown = '';
   return (set) => {
@@ -93,7 +95,10 @@ function progress(service: string, goal: Goal): (set: InstanceSet) => void {
 
 const isCertain = ({ state }: Discovery): boolean => state !== 'PENDING' && state !== 'STALE';
 
-/** An error of the cluster, unless it has confirmed what it shows: why it did not then counts for more. */
+/**
+ * Creates the timeout error. If the view is unconfirmed, returns a TIMEOUT `RollcallError`, so that
+ * the CLI goes on to diagnose the cluster, which is the more important cause.
+ */
 function tookTooLong(discovery: Discovery, goal: Goal, timeoutMs: number): Error {
   const { service } = discovery;
   const waited = describeDuration(timeoutMs);
@@ -106,19 +111,25 @@ function tookTooLong(discovery: Discovery, goal: Goal, timeoutMs: number): Error
 
 export type Goal =
   | { readonly type: 'up'; readonly id: string | undefined; readonly min: number }
-  /** Without an id: all of them. */
+  /** Without an `id`, waits until all instances are gone. */
   | { readonly type: 'gone'; readonly id: string | undefined };
 
 type View = Pick<InstanceSet, 'instances' | 'state'>;
 
-/** Gone is never concluded from a view that may be old, nor from an empty one that the cluster has not confirmed. */
+/**
+ * Returns whether the goal is reached. "Gone" is never concluded from a stale view, or from an
+ * empty view that the cluster has not confirmed.
+ */
 export function isReached(goal: Goal, view: View): boolean {
   if (goal.type === 'up') return countUp(goal.id, view) >= goal.min;
   if (view.instances.length === 0) return view.state === 'CONFIRMED_EMPTY';
   return view.state === 'LIVE' && goal.id !== undefined && find(goal.id, view) === undefined;
 }
 
-/** "1 of 3 UP", "3 UP", "2 still there", "blue is STARTING". */
+/**
+ * Describes the progress, for example "1 of 3 UP", "3 UP", "2 still registered" or "blue is
+ * STARTING".
+ */
 export function describeFound(goal: Goal, view: View): string {
   const doubt = view.state === 'STALE' ? ', not confirmed lately' : '';
   return `${describeCertain(goal, view)}${doubt}`;

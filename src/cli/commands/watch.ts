@@ -1,4 +1,7 @@
-/** `rollcall watch SERVICE`: who is here, then every join, change and leave as it happens, shown or acted on. */
+/**
+ * `rollcall watch SERVICE`: prints the current instances and then every join, change and leave, or
+ * runs a command or webhook for them.
+ */
 
 import { Option } from 'commander';
 import type { InstanceEvent } from '../../client/index.js';
@@ -91,7 +94,7 @@ async function runWatch(command: Command, watch: Watch): Promise<void> {
   const hooks = hooksOf(watch, command.getOptionValueSource('output') === 'cli');
   if (hooks?.command !== undefined) leaveInitToShell();
   await withClient(command, async (client) => {
-    // Later losses of connection are waited out; a cluster that was never there is told at once.
+    // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
     await client.ready();
     const { service, flags } = watch;
     if (hooks !== undefined) {
@@ -104,7 +107,9 @@ async function runWatch(command: Command, watch: Watch): Promise<void> {
   });
 }
 
-/** undefined: it only shows. */
+/**
+ * Validates the hook flags and returns the hooks, or undefined if events should only be printed.
+ */
 function hooksOf({ commandLine, flags }: Watch, isShown: boolean): Hooks | undefined {
   const { exec, each = false, debounce, webhook } = flags;
   const words = commandLine.length > 0 ? commandLine : undefined;

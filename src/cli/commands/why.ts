@@ -1,4 +1,7 @@
-/** `rollcall why SERVICE[/ID]`: who vanished, and why? From the record that the cluster keeps of departures. */
+/**
+ * `rollcall why SERVICE[/ID]`: explains why an instance is or is not registered, based on the
+ * cluster's record of departures.
+ */
 import type {
   AuditView,
   BulkChangeEvent,
@@ -59,7 +62,7 @@ export function addWhy(program: Command): void {
     ]);
 }
 
-/** A name alone is that of a service. */
+/** Parses SERVICE/ID as an instance, and a name without a slash as a service. */
 function parseWhom(text: string): InstanceName | string {
   return text.includes('/') ? parseInstanceName(text) : parseName(text);
 }
@@ -120,11 +123,14 @@ function suspectRow({ source, served, timeoutMs, timedOutAt, expiresAt }: Rememb
   return { source, served, timeoutMs, timeoutTime, expiryTime };
 }
 
-/** Who leaves this often within this time comes and goes. */
+/** An instance is flapping if it leaves this many times within `FLAP_WINDOW_MS`. */
 const FLAPS_MIN = 3;
 const FLAP_WINDOW_MS = 3_600_000;
 
-/** A restore gives servers their minute from the start of the member on. */
+/**
+ * Describes an instance restored from a backup. Its server has one minute from the member's start
+ * to re-register.
+ */
 function describeKept({ why, until }: Kept, now: number): string {
   const when = until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
   return `It ${why}, and its server has not claimed its place since: without a claim it leaves the roll ${when}.`;
@@ -138,7 +144,7 @@ export function describeWhy(facts: WhyFacts, now: number): string[] {
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...(current?.kept === undefined ? [] : [describeKept(current.kept, now)]),
-    // For an instance that has left, this follows how it left.
+    // For a departed instance, the suspect details are printed after its departure instead.
     ...(current === undefined && last !== undefined ? [] : describeSuspicion(facts, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...(last === undefined ? [] : departure(last, facts, now)),
@@ -175,7 +181,10 @@ function describeStarting({ refusal, registrar }: Starting): string {
   return `It is STARTING because it is not ready yet: ${seen}${where}.`;
 }
 
-/** The SDK and the members refuse such a place; other writers of the tree are not asked. */
+/**
+ * Explains an instance with an invalid address or port. The SDK and the members reject these, but
+ * direct writes to the tree are not validated.
+ */
 function describeUnreachable({ instance }: CurrentInstance): string[] {
   const problem = instance.port > 0 ? placeProblem(instance) : 'port 0 is none';
   if (problem === undefined) return [];
@@ -193,11 +202,15 @@ function describeOverride(override: OverrideView, now: number): string {
   return `${does}, ${describeUntil(until, now)} (${by}); ${lift}.`;
 }
 
-/** What to do about its last departure; undefined: it is back, and does not come and go. */
+/**
+ * Returns a hint about the instance's last departure, or undefined if it has returned and is not
+ * flapping.
+ */
 function adviceOf({ departures, current, refusals }: WhyFacts, now: number): string | undefined {
   const last = departures.at(-1);
   if (last === undefined) return undefined;
-  // Of two processes with one id each is back until the other comes.
+  // A replaced instance still needs a hint when its ID is registered: two processes may keep taking
+  // the ID from each other.
   const isOver = current !== undefined && last.reason !== 'replaced';
   if (isOver && flappingOf(departures, now) === undefined) return undefined;
   return refusals.length > 0 && !leftOnTokenExpiry(last) ? REFUSED_ADVICE : adviseOn(last);
@@ -225,7 +238,10 @@ function departure(last: DepartureView, facts: WhyFacts, now: number): string[] 
 
 const RELISTED = 'The cluster put it back on the list: its server has not registered again.';
 
-/** Whether its node was created after it timed out: by the leader, not by a registration. */
+/**
+ * Returns whether the instance's node was created after it timed out, which means that the leader
+ * relisted it and its server did not re-register.
+ */
 function isRelisted({ current, suspect }: WhyFacts): boolean {
   if (current === undefined || suspect === undefined) return false;
   return current.joinedTime >= suspect.remembered.timedOutAt;
@@ -233,17 +249,20 @@ function isRelisted({ current, suspect }: WhyFacts): boolean {
 
 function comeback(last: DepartureView, current: CurrentInstance, now: number): string {
   const { instance, joinedTime } = current;
-  // Whoever took the id over kept its place, so it joined before.
+  // A takeover keeps the existing node, so its create revision is older than the departure.
   if (instance.createRevision < last.revision) return 'Its place in the order was kept.';
   const after = describeDuration(Math.max(0, joinedTime - last.time));
   return `It came back ${after} later, at ${describeTime(joinedTime, now)}.`;
 }
 
-/** Replacements keep the place: nobody saw it go. */
+/**
+ * Returns flapping statistics, or undefined if the instance is not flapping. Replacements do not
+ * count, because subscribers never see the instance leave.
+ */
 function flappingOf(departures: readonly DepartureView[], now: number) {
   const leaves = leavesOf(departures, now);
   if (leaves.length < FLAPS_MIN) return undefined;
-  // Since the first of them.
+  // The period is measured from the first of these departures.
   return { leaves: leaves.length, withinMs: Math.max(0, now - leaves[0]!.time) };
 }
 
@@ -265,7 +284,7 @@ function flapping({ departures }: WhyFacts, now: number): string[] {
   return [`It flaps: it left ${found.leaves} times within ${within} (${reasons}).`];
 }
 
-/** How far back an answer can reach. */
+/** Describes how far back the service's departure record goes. */
 function describeReach(service: string, record: RecordReach, now: number): string {
   const { departures, oldestTime } = record;
   if (oldestTime === undefined) return `No instance has left ${service} lately.`;
@@ -278,18 +297,18 @@ function describeReach(service: string, record: RecordReach, now: number): strin
 
 interface Roll {
   readonly service: string;
-  /** Ids on the roll. */
+  /** IDs of the registered instances. */
   readonly here: ReadonlySet<string>;
-  /** How many of those are suspects; default 0. */
+  /** Number of registered instances that are suspects. Defaults to 0. */
   readonly suspects?: number;
-  /** Oldest first. */
+  /** The service's recorded departures, oldest first. */
   readonly departures: readonly DepartureView[];
 }
 
-/** Of many that left, these say what there is to say. */
+/** Maximum number of departed instances to list individually. */
 const SHOWN_MAX = 10;
 
-/** Who was on the roll of a service and is not: the last departure of each, the latest first. */
+/** Returns the last departure of each instance that has not registered again, newest first. */
 function absentFrom({ here, departures }: Roll): DepartureView[] {
   const last = new Map(departures.map((departure) => [departure.id, departure]));
   return departures
@@ -328,67 +347,75 @@ function describeRest(absent: readonly DepartureView[], now: number): string[] {
   ];
 }
 
-/** For its port to accept a connection, or to be taken for one that does not. */
+/** Timeout of the TCP probe of a STARTING instance's port. */
 const ACCEPT_MS_MAX = 1_000;
 
 export interface WhyFacts extends InstanceName {
-  /** undefined: it is not on the roll. */
+  /** The current registration, or undefined if the instance is not registered. */
   readonly current: CurrentInstance | undefined;
   readonly override: OverrideView | undefined;
-  /** Set while it is remembered after a timeout. */
+  /** Set while the instance is tracked as a suspect after a timeout. */
   readonly suspect?: SuspectFacts | undefined;
-  /** Its registrations that ended, oldest first. */
+  /** The instance's recorded departures, oldest first. */
   readonly departures: readonly DepartureView[];
-  /** With whom it left last, where the record has none of its departures any more. */
+  /**
+   * The bulk change in which the instance last left. Set only if none of its departures is still
+   * recorded.
+   */
   readonly crowd?: BulkChangeEvent | undefined;
   readonly record: RecordReach;
-  /** Tokens that were revoked or replaced before it last left, if that may be why. */
+  /**
+   * Tokens that were revoked or replaced before the instance last left, if that could be the cause.
+   */
   readonly lostTokens: readonly AuditView[];
-  /** What members had against callers from its address then. */
+  /** Reasons why members rejected clients from the instance's address shortly before it left. */
   readonly refusals: readonly string[];
 }
 
 interface SuspectFacts {
   readonly remembered: RememberedSuspect;
-  /** Explains why it is served, or not. */
+  /** The state of the service, used to explain why the suspect is or is not served. */
   readonly service: Served;
 }
 
-/** Of an instance that has not said yet that it is ready. */
+/** Diagnostics for an instance that has not reported UP yet. */
 interface Starting {
-  /** Why its port accepts no connection from here; undefined: it does. */
+  /**
+   * The error from connecting to its port from this machine, or undefined if the connection
+   * succeeded.
+   */
   readonly refusal: string | undefined;
-  /** Who registered it, as its session says; empty: it is static, or has left. */
+  /** The label of the session that registered it. Empty if it is static or its session is gone. */
   readonly registrar: string;
 }
 
 interface CurrentInstance {
   readonly instance: Instance;
-  /** Milliseconds since 1970, the leader's stamps. */
+  /** Milliseconds since the Unix epoch, by the leader's clock. */
   readonly joinedTime: number;
   readonly changedTime: number;
-  /** 0: it is static. */
+  /** ID of the owning session, or 0 for a static registration. */
   readonly session: number;
-  /** Only while it is STARTING. */
+  /** Set only while the instance is STARTING. */
   readonly starting?: Starting | undefined;
-  /** Only while it is a suspect that came back with a backup. */
+  /** Set only while the instance is a suspect that was restored from a backup. */
   readonly kept?: Kept | undefined;
 }
 
-/** Nobody has heard of its server. */
+/** The placeholder session of a restored instance whose server has not re-registered yet. */
 interface Kept {
-  /** As the session says that keeps it. */
+  /** The label of the placeholder session, which says why the instance is retained. */
   readonly why: string;
-  /** When it leaves at the latest, about; milliseconds since 1970. */
+  /** Approximate time at which the instance is removed, in milliseconds since the Unix epoch. */
   readonly until: number;
 }
 
-/** How much is remembered of the service. */
+/** The extent of a service's departure record. */
 interface RecordReach {
   readonly departures: number;
-  /** Of the oldest; undefined: nothing is remembered. */
+  /** Time of the oldest recorded departure, or undefined if there is none. */
   readonly oldestTime: number | undefined;
-  /** Of all that left, whatever became of them. */
+  /** IDs of all instances with a recorded departure, including those that registered again. */
   readonly ids: readonly string[];
 }
 
@@ -401,7 +428,7 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
     readSuspect(client, name),
   ]);
   const instance = node === undefined ? undefined : decodeInstance(node);
-  // It left between two of the answers.
+  // The instance left between the concurrent reads, so the results are inconsistent. Read again.
   if (all.some((left) => left.id === id && left.incarnation === instance?.incarnation))
     return readWhyFacts(client, name);
   const current =
@@ -417,7 +444,8 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
         };
   const departures = all.filter((departure) => departure.id === id);
   const last = departures.at(-1);
-  // Whoever is refused cannot say that he leaves.
+  // A server whose requests are rejected cannot deregister cleanly, so look for authentication
+  // problems if it timed out or disconnected.
   const isSilent = last !== undefined && ['expired', 'disconnected'].includes(last.reason);
   const isTokenExpiry = last !== undefined && leftOnTokenExpiry(last);
   return {
@@ -474,18 +502,19 @@ async function startingOf(
   return { refusal, registrar: session?.label ?? '' };
 }
 
-/** None for whoever may not read the audit. */
+/** Returns recent audit entries, or none if the client may not read the audit log. */
 const actsOf = (client: Client) => takeFirst(client.admin.audit(), ENTRIES_MAX).catch(() => []);
 
-/** Whether there is anything to explain. */
+/** Returns whether the cluster has any information about the instance. */
 function isKnown({ current, override, departures, crowd, suspect }: WhyFacts): boolean {
   return [current, suspect, override, departures[0], crowd].some((fact) => fact !== undefined);
 }
 
 /**
- * With whom an instance left, as members remember it: more than the record, which keeps the last of each service, and
- * less of each. It never hides the answer that is there without it. Undefined also for whoever may not ask: that takes
- * more than reading the service.
+ * Finds the bulk change in which an instance left, from the members' recent events. These cover
+ * more instances than the departure record, which keeps only the last few per service, but in less
+ * detail. Errors yield undefined, so that they do not hide the rest of the explanation; the query
+ * needs more than read permission on the service.
  */
 async function readCrowd(client: Client, name: InstanceName): Promise<BulkChangeEvent | undefined> {
   const instance = describeInstanceName(name);
@@ -522,16 +551,17 @@ function describeCrowd(crowd: BulkChangeEvent, now: number): string[] {
   ];
 }
 
-/** Further back nothing is looked for. */
+/** Maximum number of audit entries to search. */
 const ENTRIES_MAX = 1_000;
-/** More would not help to find the right one. */
+/** Maximum number of lost tokens to report. A longer list would not help to find the cause. */
 const TOKENS_MAX = 5;
 const TOKEN = 'token ';
 const REMOVED = ' removed';
 
 /**
- * To the cluster a server whose token was revoked or replaced fell silent, like one whose machine is stuck. Which token
- * it used is not recorded, so this is a hint. Taken away while the instance was registered. Both newest first. Pure.
+ * Returns the audit entries of tokens that were revoked or replaced while the instance was
+ * registered. A server that loses its token times out just like one on a hung machine, and the
+ * token that it used is not recorded, so this is only a hint. Input and output are newest first.
  */
 export function lostTokens(
   entries: readonly AuditView[],
@@ -544,7 +574,10 @@ export function lostTokens(
   return lost.slice(0, TOKENS_MAX);
 }
 
-/** One that is made is no loss, unless there was one of that name. */
+/**
+ * Returns whether an audit entry revoked or replaced a token. A creation counts only if a token of
+ * that name already existed.
+ */
 function isTokenLoss({ action, subject }: AuditView, before: readonly AuditView[]): boolean {
   if (action !== 'access' || !subject.startsWith(TOKEN)) return false;
   if (subject.endsWith(REMOVED)) return true;
@@ -565,13 +598,16 @@ function describeLostTokens(lost: readonly AuditView[]): string {
   );
 }
 
-/** Members say of the same refusal once a minute. */
+/** Members log repeats of the same rejection at most once per minute. */
 const REPEAT_MS = 60_000;
-/** More would not help to find the right one. */
+/** Maximum number of rejections to report. A longer list would not help to find the cause. */
 const REFUSALS_MAX = 3;
 const REFUSALS: ReadonlySet<string> = new Set(['access.login_failed', 'client.refused']);
 
-/** None for whoever may not ask members what they remember. */
+/**
+ * Fetches the rejections that may explain a departure. Returns none if the client may not read the
+ * members' events.
+ */
 async function findRefusals(client: Client, departure: DepartureView): Promise<readonly string[]> {
   const { diagnosis } = client.admin;
   const since = beginOf(departure);
@@ -581,8 +617,9 @@ async function findRefusals(client: Client, departure: DepartureView): Promise<r
 }
 
 /**
- * To the cluster a server that members refuse fell silent, like one whose machine is stuck. They know whom they refused
- * by its address alone, so this is a hint. What was wrong, each once, the latest first. Pure.
+ * Returns the distinct reasons why members rejected clients from the instance's address, newest
+ * first. A rejected server times out just like one on a hung machine, and members know a rejected
+ * client only by its address, so this is only a hint.
  */
 function refusalsOf(members: readonly MemberEvents[], departure: DepartureView): string[] {
   const since = beginOf(departure);
@@ -598,7 +635,10 @@ function refusalsOf(members: readonly MemberEvents[], departure: DepartureView):
   return [...new Set(problems)].slice(0, REFUSALS_MAX);
 }
 
-/** "refused a caller (peer HOST, problem WHY)", and of a handshake "refused a client: WHY (peer HOST:PORT)". */
+/**
+ * Extracts the host and the reason from a rejection log line: "… (peer HOST, problem REASON)" for a
+ * failed login, or "…: REASON (peer HOST:PORT)" for a failed TLS handshake.
+ */
 function toldIn({ event, text }: LogLineEvent): {
   readonly host: string;
   readonly problem: string;

@@ -1,6 +1,7 @@
 /**
- * The demonstration: a cluster, three web servers and one caller, all real, on this machine. Owns what
- * happens and when; the picture, the servers, the caller and the measurement are others' affairs.
+ * `rollcall dev --demo`: runs a real cluster, three web servers and one caller on this machine, and
+ * lets the user kill the leader or stop servers. This file has the scenario and its measurements;
+ * screen.ts draws them.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -45,7 +46,7 @@ interface DemoOptions {
   readonly basePort: number;
   readonly dataDir?: string | undefined;
   readonly for?: number | undefined;
-  /** With the second act. */
+  /** Whether to also demonstrate a canary rollout that is rolled back. */
   readonly release?: true | undefined;
 }
 
@@ -56,7 +57,7 @@ export async function runDemo(options: DemoOptions): Promise<void> {
     members: MEMBERS,
     basePort: options.basePort,
     data: options.dataDir,
-    // What ends here was killed on purpose: only what a person must see may disturb the picture.
+    // Processes are killed on purpose here, so log only errors to keep the display clean.
     logLevel: 'error',
     onEvent: (name: string, what: string) => screen.event(eventLine('member', name, what)),
     onLog: (line: string) => screen.event(plainLogLine(line)),
@@ -126,7 +127,10 @@ class Play {
     this.#timer = setInterval(() => this.#draw(), DRAW_MS);
   }
 
-  /** The second act: a new version that fails now and then gets a few of the users, and everybody watches it go. */
+  /**
+   * Demonstrates a canary rollout: a new version that fails some calls gets a few users and is
+   * rolled back automatically.
+   */
   async release(): Promise<void> {
     const say = (line: string): void => this.#say('release', SERVICE, line);
     await this.#release(say).catch((error) => say(String(error)));
@@ -235,13 +239,13 @@ const AFTER_MS = 1_500;
 const WRITE_TIMEOUT_MS = 5_000;
 
 /**
- * How long a failover is felt by a writer: writes one after the other around the moment that the leader is killed, and
- * takes the longest time between two acknowledgements. Calls `act` between two writes. Resolves undefined when the
- * signal aborts first.
+ * Measures how long a failover blocks writes: writes sequentially, calls `triggerFailover` between
+ * two writes, and returns the longest gap between acknowledgements. Returns undefined if the signal
+ * aborts first.
  */
 async function measureWriteGap(client: Client, act: () => void, signal: AbortSignal) {
   const options = { timeoutMs: WRITE_TIMEOUT_MS };
-  // In a folder that is kept it is there from the last time.
+  // With a persistent data directory, the node may exist from an earlier run.
   if ((await client.get(PATH, options)) === undefined) await client.create(PATH, '', options);
   let acknowledgedAt = performance.now();
   let longestGapMs = 0;
@@ -255,7 +259,7 @@ async function measureWriteGap(client: Client, act: () => void, signal: AbortSig
   const writeFor = async (ms: number): Promise<void> => {
     const end = performance.now() + ms;
     while (performance.now() < end && !signal.aborted) {
-      // A write that fails is a longer gap, nothing else.
+      // A failed write only lengthens the gap.
       const written = client.set(PATH, String(acknowledged), { ...options, signal });
       await written.then(acknowledge, () => {});
       await sleep(PAUSE_MS);
@@ -271,21 +275,28 @@ async function measureWriteGap(client: Client, act: () => void, signal: AbortSig
 }
 
 /**
- * The caller: a steady stream of requests to whatever `discover('web')` picks, about fifty a second for
- * each server that is up, and an account of how each went.
+ * Interval at which the demo's caller sends one request per UP server to the instances that
+ * `discover('web')` picks: about 50 req/s per server.
  */
 const TICK_MS = 20;
 const REQUEST_TIMEOUT_MS = 2_000;
-/** Past this many open requests a tick is left out: a stuck server must not fill the memory. */
+/**
+ * Maximum number of in-flight requests. Ticks are skipped beyond it, so that a stuck server cannot
+ * exhaust memory.
+ */
 const OPEN_MAX = 500;
 
 interface Tally {
   ok: number;
   failed: number;
-  /** Answered within the last full second. */
+  /** Number of successful requests in the last full second. */
   perSecond: number;
 }
 
+/**
+ * The demo's caller: sends a steady stream of requests to the web service and counts the results
+ * per instance.
+ */
 export class Caller {
   readonly tallies = new Map<string, Tally>();
   readonly #discovery: Discovery;
@@ -316,7 +327,9 @@ export class Caller {
     return [...this.tallies.values()].reduce((sum, { ok }) => sum + ok, 0);
   }
 
-  /** Begins no more, and waits for those under way: to cut them would count as their failure. */
+  /**
+   * Stops sending and waits for in-flight requests, because aborting them would count as failures.
+   */
   async stop(): Promise<void> {
     for (const timer of this.#timers) clearInterval(timer);
     await Promise.all(this.#open);
@@ -362,7 +375,10 @@ async function request({ id, url }: Instance, signal: AbortSignal): Promise<stri
   return id;
 }
 
-/** The server's own word travels another way than the change and may come a little later. */
+/**
+ * How long to wait for a server's own IPC report of a step, which can arrive slightly after the
+ * catalog event.
+ */
 const WAIT_FOR_STEP_MS = 80;
 
 type StepTime = (id: string, step: Step['step'], now: number) => number | undefined;
@@ -373,14 +389,14 @@ interface RollLogOptions {
   readonly print: (line: string) => void;
 }
 
-/** Ends with the iterator. */
+/** Prints a line for each instance event until the event stream ends. */
 export async function logRoll({ events, stepTime, print }: RollLogOptions): Promise<void> {
   let isStale = false;
   let isFirst = true;
   for await (const event of events) {
     const now = clockMs();
     if (event.type === 'snapshot') {
-      // Whoever was quicker than this view has joined as well.
+      // Print instances that registered before the watch started as joins too.
       const { instances, ...rest } = event;
       if (isFirst)
         for (const instance of instances) print(describe({ ...rest, type: 'join', instance }));
@@ -389,7 +405,7 @@ export async function logRoll({ events, stepTime, print }: RollLogOptions): Prom
     }
     if (event.type === 'live' && !isStale) continue;
     if (event.type === 'stale' || event.type === 'live') isStale = event.type === 'stale';
-    // All lines wait equally long, so they keep their order.
+    // Every line is delayed by the same time, so the order is preserved.
     setTimeout(() => print(describe(event) + toldIn(event, stepTime, now)), WAIT_FOR_STEP_MS);
   }
 }
@@ -401,7 +417,8 @@ function toldIn(event: Change, stepTime: StepTime, now: number): string {
   const step = stepOf(event);
   if (step === undefined || !('instance' in event)) return '';
   const at = stepTime(event.instance.id, step, now);
-  // The caller can be told before the server has heard that it is registered.
+  // Clamp to zero: the caller can be notified before the server receives its own registration
+  // response.
   return at === undefined ? '' : `  caller told in ${Math.max(0, Math.round(now - at))} ms`;
 }
 
@@ -436,20 +453,22 @@ function entry(
   return eventLine(verb, `${service}/${id}`, `${detail.padEnd(19)} rev ${event.revision}`);
 }
 
-/** `12:04:09 leave  web/blue  closed`. */
+/** Formats a log line, for example `12:04:09 leave  web/blue  closed`. */
 function eventLine(verb: string, subject: string, detail: string): string {
   const time = new Date().toTimeString().slice(0, 8);
   return `${time} ${verb.padEnd(6)} ${subject.padEnd(9)} ${detail}`;
 }
 
-/** The web servers of the demonstration: processes that register themselves, stopped and started again. */
+/**
+ * The script of the demo's web servers, which run as separate processes that register themselves.
+ */
 const PROGRAM = fileURLToPath(new URL('./web-server.js', import.meta.url));
 const IDS = ['red', 'green', 'blue'] as const;
-/** Of the next version. */
+/** ID of the server that runs the new version. */
 const NEW = 'gold';
-/** Away for long enough to be seen. */
+/** How long a stopped server stays down: long enough to notice on the screen. */
 const AWAY_MS = 3_000;
-/** An older step belongs to an earlier change. */
+/** A reported step that is older than this belongs to an earlier event. */
 const STEPS_KEPT_MS = 1_000;
 
 type ErrorListener = (id: string, line: string) => void;
@@ -474,7 +493,10 @@ class WebServers {
     this.#processes.get(NEW)!.start();
   }
 
-  /** Asks the next one, in turn, to leave; it comes back by itself. */
+  /**
+   * Sends SIGTERM to the next server in round-robin order and returns its ID. The server is
+   * restarted automatically.
+   */
   stopOne(): string {
     const id = IDS[this.#next]!;
     this.#next = (this.#next + 1) % IDS.length;
@@ -482,7 +504,9 @@ class WebServers {
     return id;
   }
 
-  /** When the server itself took the step, on `clockMs`, if it told lately. */
+  /**
+   * Returns the `clockMs` time at which the server took the step, if it reported the step recently.
+   */
   stepTime(id: string, step: Step['step'], now: number): number | undefined {
     const found = this.#steps.get(`${id} ${step}`);
     return found !== undefined && now - found.at < STEPS_KEPT_MS ? found.at : undefined;

@@ -1,6 +1,6 @@
 /**
- * What the demonstration shows: at a terminal a picture that is drawn again in place, elsewhere one
- * plain line per event. Turns state into lines; knows nothing of clusters or servers.
+ * The demo's display. On a terminal it redraws a table in place; otherwise it prints one plain line
+ * per event. It only formats state and knows nothing about clusters or servers.
  */
 import type { InstanceState } from '../../model/instance.js';
 import { type Column, paint, paintRole, paintState, renderTable } from '../output.js';
@@ -15,7 +15,7 @@ export interface MemberRow {
 
 export interface ServerRow {
   readonly name: string;
-  /** undefined: not on the roll. */
+  /** The instance's state, or undefined if it is not registered. */
   readonly state: InstanceState | undefined;
   readonly perSecond: number;
   readonly ok: number;
@@ -54,7 +54,10 @@ const COLUMNS: readonly Column<Pair>[] = [
 ];
 
 const KEYS = 'Keys: k kill the leader   s stop a server   q quit';
-/** Each with `--no`: outside of this folder npx would fetch and run whatever has that name on npm. */
+/**
+ * Commands to try in another terminal. Each uses `--no`, because outside this directory npx would
+ * otherwise download and run whatever npm package has that name.
+ */
 export const PROPOSALS: readonly string[] = [
   'npx --no rollcall status',
   'npx --no rollcall watch hello',
@@ -62,7 +65,7 @@ export const PROPOSALS: readonly string[] = [
 ];
 const HINTS = ['Another terminal, same folder:', ...PROPOSALS.map((line) => `  ${line}`)];
 const EVENTS_MAX = 8;
-/** Lines that are neither rows nor events. */
+/** Number of screen lines that are neither table rows nor events. */
 const FRAME_LINES = 12;
 
 export function pictureLines(picture: Picture, width?: number): string[] {
@@ -74,11 +77,11 @@ export function pictureLines(picture: Picture, width?: number): string[] {
 }
 
 export interface Screen {
-  /** Said once, above everything. */
+  /** Prints a permanent line above the live area. */
   say(line: string): void;
   event(line: string): void;
   draw(picture: Picture): void;
-  /** The last lines, below everything. */
+  /** Ends the display, optionally printing a final line below it. */
   close(line?: string): void;
 }
 
@@ -94,7 +97,7 @@ function plainScreen(out: NodeJS.WriteStream): Screen {
 class LiveScreen implements Screen {
   readonly #out: NodeJS.WriteStream;
   readonly #events: string[] = [];
-  /** Lines of the picture on the screen, which the next one covers. */
+  /** Number of lines currently drawn, which the next redraw overwrites. */
   #drawn = 0;
   #picture: Picture | undefined;
 
@@ -136,7 +139,7 @@ class LiveScreen implements Screen {
     this.#drawn = lines.length;
   }
 
-  /** Leaves the last picture where it is. */
+  /** Leaves the last frame on the screen and shows the cursor again. */
   close(line?: string): void {
     this.#picture = undefined;
     this.#drawn = 0;
@@ -149,18 +152,19 @@ class LiveScreen implements Screen {
   }
 }
 
-/** Single keys: at a terminal as they are pressed, from a pipe as they arrive. */
+/** Control characters that quit the demo. In raw mode they arrive as keys instead of signals. */
 
 const CTRL_C = '\x03';
 const CTRL_D = '\x04';
 
+/** Calls `onKey` for each key: as it is pressed on a terminal, or as it arrives from a pipe. */
 export function readKeys(input: NodeJS.ReadStream, onKey: (key: string) => void) {
   const listener = (data: Buffer) => {
     for (const key of data.toString('utf8')) onKey(key === CTRL_C || key === CTRL_D ? 'q' : key);
   };
   if (input.isTTY) input.setRawMode(true);
   input.on('data', listener);
-  // Nobody there, or gone: the demonstration goes on without keys.
+  // If stdin is missing or closed, the demo continues without keyboard input.
   input.on('error', () => {});
   return {
     close: () => {

@@ -1,10 +1,12 @@
-/** What a server of the demonstration tells its parent, and the clock on which both agree. */
+/**
+ * The IPC message that a demo web server sends to its parent process, and the clock that both use.
+ */
 
-/** Sent at the moment that the change is made at the server's side. */
+/** A lifecycle step of a demo server, sent at the moment when the server takes it. */
 export interface Step {
   readonly step: 'joined' | 'draining' | 'leaving';
   readonly at: number;
 }
 
-/** Milliseconds since 1970 with fractions, steady within a process. */
+/** Returns fractional milliseconds since the Unix epoch. Monotonic within a process. */
 export const clockMs = (): number => performance.timeOrigin + performance.now();

@@ -1,6 +1,7 @@
 /**
- * One web server of the demonstration, a process of its own: registers on boot, and on SIGTERM says
- * that it drains, finishes what it has, leaves the roll and ends. Arguments: endpoints, id, version; version 8 is a bad one.
+ * A demo web server, run as a separate process. It registers at startup; on SIGTERM it drains,
+ * finishes its requests, deregisters and exits. Arguments: endpoints, ID and version. Version 8
+ * deliberately fails one request in five.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -9,9 +10,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Registration } from '../../client/index.js';
 import { clockMs, type Step } from './steps.js';
 
-/** Long enough for every caller to hear that it drains. */
+/** Long enough for every caller to learn that the server is draining. */
 const DRAIN_MS = 300;
-/** Asked to leave while it joins, it joins first: callers may have been told of it already. */
+/**
+ * If the server is stopped while registering, it waits this long for the registration, because
+ * callers may already have been notified of it.
+ */
 const JOIN_MS_MAX = 2_000;
 
 type Reason = 'asked' | 'orphaned';

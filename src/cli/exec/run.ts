@@ -1,6 +1,7 @@
 /**
- * A program that runs in our place, as if we were not there: signals that reach us are its own, and as it ends, so do
- * we. Who needs to do something first is asked before a signal that ends it is passed on.
+ * Runs a wrapped program transparently: signals sent to this process are forwarded to it, and this
+ * process exits the way it does. The caller can run a hook, such as draining, before a terminating
+ * signal is forwarded.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -17,23 +18,31 @@ import {
 } from './signals.js';
 
 export interface ProgramTerms {
-  /** Default: ours. */
+  /** The program's environment. Defaults to `process.env`. */
   readonly environment?: NodeJS.ProcessEnv;
-  /** Awaited before the first signal that is to end it is passed on; a second one is not held up. Never rejects. */
+  /**
+   * Awaited before the first terminating signal is forwarded; a second signal is forwarded
+   * immediately. Must not reject.
+   */
   readonly beforeEnd?: (signal: NodeJS.Signals) => Promise<void>;
-  /** Once it aborts the program is told to end, by SIGTERM: what it runs for is gone. */
+  /**
+   * When this aborts, the program gets SIGTERM, for example because its lock or session was lost.
+   */
   readonly over?: AbortSignal;
-  /** Once it aborts the program and its children are killed: they must not go on for another moment. */
+  /** When this aborts, the program and its children are killed immediately with SIGKILL. */
   readonly gone?: AbortSignal;
 }
 
 export interface ProgramEnd {
-  /** 128 + the number of the signal that ended it, as shells have it. */
+  /** The exit code, or 128 plus the signal number if a signal killed the program, as in shells. */
   readonly code: number;
   readonly signal: NodeJS.Signals | undefined;
 }
 
-/** Never rejects: a program that cannot be started ends with 126 or 127. */
+/**
+ * Runs the program until it exits. Never rejects: a program that cannot be started yields exit code
+ * 126 or 127.
+ */
 export async function runProgram(
   commandLine: readonly string[],
   { environment = process.env, beforeEnd, over, gone }: ProgramTerms = {},
@@ -53,12 +62,15 @@ export async function runProgram(
     const effect = effectHere(program.pid, signal);
     if (effect === 'end') void end(signal);
     else if (effect === 'stop') {
-      // Its group has no shell, so the system would not stop it by the signal of the terminal. We stop too: a shell waits for us.
+      // The program's process group is orphaned, so the kernel would ignore a terminal stop signal;
+      // send SIGSTOP instead. Then stop this process too, because the user's shell is waiting for
+      // it.
       program.signal('SIGSTOP');
       process.kill(process.pid, 'SIGSTOP');
     } else program.signal(signal, isForChildrenToo(signal));
   });
-  // After the listeners: the program may say at once that it is there, and be sent a signal.
+  // Start the program only after installing the handlers: it may report readiness at once and
+  // trigger a signal.
   const program = startGuarded(commandLine, environment);
   const stopOver = onAbort(over, () => program.signal('SIGTERM'));
   const stopGone = onAbort(gone, () => program.signal('SIGKILL', true));
@@ -69,7 +81,10 @@ export async function runProgram(
   return { code, signal: program.endedBy };
 }
 
-/** Also when it has aborted before. Until the answer is called. */
+/**
+ * Calls `run` when the signal aborts, or immediately if it already has. Returns a function that
+ * removes the listener.
+ */
 function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
   signal?.addEventListener('abort', run, { once: true });
   if (signal?.aborted === true) run();
@@ -79,22 +94,30 @@ function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
 const isHandled = (pid: number | undefined, signal: NodeJS.Signals): boolean =>
   pid !== undefined && handlingOf(pid, signal) === 'handled';
 
-/** Two are requests to end, whatever a program does before it does so; of the others a program makes what it likes. */
+/**
+ * Predicts a signal's effect on the program. SIGINT and SIGTERM count as termination requests even
+ * if the program handles them; any other handled signal is assumed to have no effect.
+ */
 function effectHere(pid: number | undefined, signal: NodeJS.Signals): 'none' | 'stop' | 'end' {
   const handling = pid === undefined ? undefined : handlingOf(pid, signal);
   if (handling === 'ignored') return 'none';
   if (signal === 'SIGINT' || signal === 'SIGTERM') return 'end';
   if (handling === 'handled') return 'none';
   const effect = effectOf(signal);
-  // Only a shell above us would let us go on again; the system itself stops nobody without one.
+  // Only a parent shell could resume a stopped process, and without one the kernel ignores terminal
+  // stop signals too.
   if (effect === 'stop' && process.ppid <= 1) return 'none';
-  // Nobody knows: what may be a request to reload must not take a server out of service.
+  // If the handling is unknown, assume no effect: the signal may be a reload request, which must
+  // not take a server out of service.
   return effect === 'end' && handling === undefined ? 'none' : effect;
 }
 
-/** Descriptor 3 is the pipe; COMMAND itself does not get it. `$$` is the pid that COMMAND will have. */
+/**
+ * Shell script that starts a watchdog and then execs COMMAND. Descriptor 3 is the watchdog's pipe,
+ * which COMMAND does not inherit. `$$` is the PID that COMMAND will have.
+ */
 const SCRIPT = [
-  // Node.js starts every program with the defaults.
+  // Node.js resets signal dispositions for child processes, so ignore SIGHUP again under nohup.
   ...(ignoresHangup() ? ['trap "" HUP'] : []),
   '( trap "" HUP INT QUIT TERM',
   '  read -r _ <&3 && exit 0',
@@ -105,23 +128,33 @@ const SCRIPT = [
 ].join('\n');
 
 export interface GuardedCommand {
-  /** undefined: it could not be started. */
+  /** The process ID, or undefined if the command could not be started. */
   readonly pid: number | undefined;
-  /** Its exit code; 128 + the number of the signal that ended it. Never rejects. */
+  /**
+   * Resolves to the exit code, or to 128 plus the signal number if a signal killed the command.
+   * Never rejects.
+   */
   readonly ended: Promise<number>;
-  /** The signal that ended it; undefined: none did, or not yet. */
+  /** The signal that killed the command, or undefined if it is still running or exited normally. */
   readonly endedBy: NodeJS.Signals | undefined;
-  /** To COMMAND itself: its children are its own business, as under a shell or init. `isForAll`: to them as well. */
+  /**
+   * Sends a signal to COMMAND only, as a shell or init would. With `toProcessGroup`, its children
+   * get the signal too.
+   */
   signal(name: NodeJS.Signals, isForAll?: boolean): void;
 }
 
 /**
- * Starts COMMAND so that it can never outlive the registrar. Node cannot ask the kernel for a death signal, so a small
- * shell stands in: it leaves a watcher behind, holding one end of a pipe, and then becomes COMMAND (same pid, so signals
- * and the exit code are COMMAND's own). When the registrar dies, by whatever cause, the pipe closes and the watcher ends
- * COMMAND's process group: SIGTERM, then SIGKILL two seconds later. After a regular end the registrar writes a line, and
- * the watcher goes. A process group of its own: Ctrl-C reaches the registrar alone, which drains before passing it on.
- * `input` is all that COMMAND can read on its standard input; by default that is ours.
+ * Starts COMMAND so that it cannot outlive this process. Node has no parent-death signal
+ * (PR_SET_PDEATHSIG), so a small shell script forks a watchdog that holds one end of a pipe, and
+ * then execs COMMAND (same PID, so signals and the exit code are COMMAND's own).
+ *
+ * If this process dies for any reason, the pipe closes and the watchdog sends COMMAND's process
+ * group SIGTERM, then SIGKILL two seconds later. After a normal exit this process writes a line,
+ * and the watchdog quits.
+ *
+ * COMMAND has its own process group, so Ctrl-C reaches only this process, which can drain before
+ * forwarding it. `input`, if given, is COMMAND's standard input; by default it is inherited.
  */
 export function startGuarded(
   command: readonly string[],
@@ -133,7 +166,7 @@ export function startGuarded(
     env: environment,
     stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit', 'pipe'],
   });
-  // It need not read what it is told.
+  // Ignore write errors: the command does not have to read its input.
   child.stdin?.on('error', () => {});
   child.stdin?.end(input);
   return {
@@ -156,7 +189,7 @@ function signalGroup({ pid, exitCode, signalCode }: ChildProcess, name: NodeJS.S
 
 function ended(child: ChildProcess): Promise<number> {
   const pipe = child.stdio[3] as Writable | null | undefined;
-  // The watcher may be gone already, killed with the group.
+  // Ignore write errors: the watchdog may already have been killed with the process group.
   pipe?.on('error', () => {});
   return new Promise((resolve) => {
     child.once('error', () => resolve(126));

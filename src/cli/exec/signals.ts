@@ -1,4 +1,7 @@
-/** Which signals there are for a program that runs in our place, and what they do to one that does not handle them. */
+/**
+ * Signal handling for commands that wrap another program: which signals are forwarded, their
+ * default effects, nohup detection, and running as PID 1.
+ */
 
 import { readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -10,7 +13,10 @@ import { note } from '../output.js';
 
 type Name = NodeJS.Signals;
 
-/** Not to be caught, about a fault of this very process, or what Node itself works with. */
+/**
+ * Signals that are never forwarded: they cannot be caught, report a fault of this process, or are
+ * used by Node itself.
+ */
 const OUR_OWN: ReadonlySet<Name> = new Set<Name>([
   'SIGKILL',
   'SIGSTOP',
@@ -26,13 +32,16 @@ const OUR_OWN: ReadonlySet<Name> = new Set<Name>([
   'SIGSEGV',
   'SIGSYS',
 ]);
-/** Second names of others. */
+/** Alternative names of other signals. */
 const ALIASES: ReadonlySet<Name> = new Set<Name>(['SIGIOT', 'SIGPOLL']);
-/** A terminal sends them to whoever writes while in the background, again and again if they are handled. */
+/**
+ * The terminal sends these to a background process that reads or writes it, and repeats them
+ * endlessly if they are handled.
+ */
 const BACKGROUND: ReadonlySet<Name> = new Set<Name>(['SIGTTIN', 'SIGTTOU']);
 const HARMLESS: ReadonlySet<Name> = new Set<Name>(['SIGCONT', 'SIGURG', 'SIGWINCH']);
 const STOPPING: ReadonlySet<Name> = new Set<Name>(['SIGTSTP', 'SIGTTIN', 'SIGTTOU']);
-/** The system writes the memory of who ends by one of them to a file. */
+/** Signals whose default action is to terminate with a core dump. */
 const DUMPING: ReadonlySet<Name> = new Set<Name>([
   'SIGQUIT',
   'SIGILL',
@@ -47,10 +56,10 @@ const DUMPING: ReadonlySet<Name> = new Set<Name>([
   'SIGSYS',
 ]);
 
-/** A terminal sends them to everybody who runs in its foreground. */
+/** Signals that a terminal sends to its whole foreground process group. */
 const TERMINAL: ReadonlySet<Name> = new Set<Name>(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGWINCH']);
 
-/** All that can be passed on from here. */
+/** Returns the signals that this process can forward to a wrapped program. */
 export function passedSignals(): readonly Name[] {
   const names = Object.keys(constants.signals) as Name[];
   const isAtTerminal = isatty(1) || isatty(2);
@@ -59,18 +68,24 @@ export function passedSignals(): readonly Name[] {
   );
 }
 
-/** What becomes of a program that does not handle it. */
+/** Returns the default action of a signal on a program that does not handle it. */
 export function effectOf(signal: Name): 'none' | 'stop' | 'end' {
   if (HARMLESS.has(signal)) return 'none';
   return STOPPING.has(signal) ? 'stop' : 'end';
 }
 
-/** As far as can be known here: what came from a terminal is for a program and its children. */
+/**
+ * Returns whether to forward a signal to the whole process group, because it probably came from the
+ * terminal.
+ */
 export function isForChildrenToo(signal: Name): boolean {
   return TERMINAL.has(signal) && isatty(0);
 }
 
-/** Those that end a process which does nothing about them, but for the one that asks for a core dump. */
+/**
+ * Returns the signals that terminate a process by default, except SIGABRT, which requests a core
+ * dump, and SIGHUP under nohup.
+ */
 export function endingSignals(): readonly Name[] {
   const isIgnored = (name: Name) => name === 'SIGHUP' && ignoresHangup();
   return passedSignals().filter(
@@ -78,7 +93,7 @@ export function endingSignals(): readonly Name[] {
   );
 }
 
-/** Until the answer is called. */
+/** Installs a handler for the signals. Returns a function that removes it. */
 export function onSignals(signals: readonly Name[], handle: (signal: Name) => void): () => void {
   for (const signal of signals) process.on(signal, handle);
   return () => {
@@ -86,7 +101,7 @@ export function onSignals(signals: readonly Name[], handle: (signal: Name) => vo
   };
 }
 
-/** Resolves when it aborts, or has done so. */
+/** Resolves when the signal aborts, or immediately if it already has. */
 export function aborted(signal: AbortSignal): Promise<undefined> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(undefined);
@@ -94,7 +109,9 @@ export function aborted(signal: AbortSignal): Promise<undefined> {
   });
 }
 
-/** The same, and until then this process goes on: a listener alone does not keep Node running. */
+/**
+ * Like `waitForAbort`, but also keeps the event loop alive, which an abort listener alone does not.
+ */
 export async function stayUntil(signal: AbortSignal): Promise<void> {
   const alive = setInterval(() => {}, 60_000);
   await aborted(signal);
@@ -105,26 +122,29 @@ const ACCESS_MODE = 3;
 const WRITE_ONLY = 1;
 
 /**
- * Whether this process was started to outlive its terminal, as by nohup(1). Node.js has put the signal back to its
- * default before it runs us, so that has to follow from what stands around us: whoever ignores SIGHUP hands that down,
- * and nohup leaves its name in the environment, or a standard input that cannot be read.
+ * Whether this process was started to outlive its terminal, as by nohup(1). Node.js resets SIGHUP
+ * to its default at startup, so this has to be inferred: the parent ignores SIGHUP (which children
+ * inherit), `$_` is nohup, or stdin is nohup's unreadable /dev/null.
  */
 const isKeptRunning =
   basename(process.env._ ?? '') === 'nohup' ||
   handlingOf(process.ppid, 'SIGHUP') === 'ignored' ||
   isInputOfNohup();
 
-/** The same for as long as this process runs. */
+/** Returns whether SIGHUP should be ignored. The value is determined once, at startup. */
 export function ignoresHangup(): boolean {
   return isKeptRunning;
 }
 
-/** From now on, where it was so at the start. */
+/** Ignores SIGHUP from now on if the process was started under nohup. */
 export function keepIgnoringHangup(): void {
   if (isKeptRunning) process.on('SIGHUP', () => {});
 }
 
-/** At a terminal nohup(1) of GNU opens /dev/null for writing alone, and nobody else does. */
+/**
+ * Returns whether stdin is /dev/null opened write-only, which only GNU nohup(1) does when started
+ * from a terminal.
+ */
 function isInputOfNohup(): boolean {
   try {
     const flags = /^flags:\s*([0-7]+)$/m.exec(readFileSync('/proc/self/fdinfo/0', 'utf8'))?.[1];
@@ -136,14 +156,15 @@ function isInputOfNohup(): boolean {
 }
 
 /**
- * What a process makes of a signal, as its system tells: a program that handles one goes on, another ends or stops by
- * it. undefined: the system does not tell.
+ * How a process treats a signal, according to /proc. A process that handles or ignores it keeps
+ * running; otherwise the default action applies. Undefined if the information is unavailable.
  */
 type Handling = 'handled' | 'ignored' | 'default' | undefined;
 
 export function handlingOf(pid: number, signal: NodeJS.Signals): Handling {
   try {
-    // Some container tools leave the processes of the host there, under other numbers.
+    // Some container tools mount the host's /proc, whose PIDs differ from those in this PID
+    // namespace.
     if (readlinkSync('/proc/self') !== String(process.pid)) return undefined;
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     const has = (field: string) => isInSet(status, field, constants.signals[signal]);
@@ -154,14 +175,17 @@ export function handlingOf(pid: number, signal: NodeJS.Signals): Handling {
   }
 }
 
-/** Sixteen digits; the lowest bit is signal 1. */
+/** Tests a signal mask in /proc/PID/status: 16 hex digits, whose lowest bit is signal 1. */
 function isInSet(status: string, field: string, number: number): boolean {
   const digits = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1];
   if (digits === undefined) throw new Error(`no ${field}`);
   return ((BigInt(`0x${digits}`) >> BigInt(number - 1)) & 1n) === 1n;
 }
 
-/** `wait` is interrupted by a signal, so it is asked until nobody is left to wait for; 127: the end was told already. */
+/**
+ * A minimal init script that forwards signals to its child. Signals interrupt `wait`, so it is
+ * repeated until the child is gone; status 127 means that the exit code was already collected.
+ */
 const SCRIPT = [
   'trap : INT QUIT',
   'for signal in $1; do trap "kill -$signal \\"\\$child\\" 2>/dev/null" "$signal"; done',
@@ -174,7 +198,10 @@ const SCRIPT = [
   'exit "$code"',
 ].join('\n');
 
-/** A terminal sends them to the shell and to us: passed on, they would reach us twice. */
+/**
+ * The terminal sends these to both the init shell and this process, so forwarding them would
+ * deliver them twice.
+ */
 const TYPED: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
   'SIGINT',
   'SIGQUIT',
@@ -182,9 +209,12 @@ const TYPED: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
 ]);
 
 /**
- * For commands that run programs of others; before anything is opened. The first process of a container inherits every process whose
- * parent has ended, and each stays as a zombie until somebody waits for it. Node.js waits for its own children only, a shell for whatever
- * there is. So a shell takes our place, runs us again below it, passes signals on and ends as we end. Returns unless we are the first.
+ * If this process is PID 1, replaces it with a shell that acts as init; otherwise returns. Commands
+ * that run other programs must call it before opening anything.
+ *
+ * PID 1 of a container inherits all orphaned processes, which remain zombies until reaped. Node.js
+ * reaps only its own children, while a shell reaps all. The shell runs this command again as its
+ * child, forwards signals and exits with the child's code.
  */
 export function leaveInitToShell(): void {
   if (process.pid !== 1) return;
@@ -198,27 +228,31 @@ export function leaveInitToShell(): void {
 }
 
 /**
- * Another program in the place of this process: the same number, the same files, the same parent. Does not return,
- * unless this Node.js cannot do it. `script` is for the shell, whose `$1` is the first argument.
+ * Replaces this process with a shell through execve, keeping the PID, file descriptors and parent.
+ * Returns only if this Node.js version lacks execve. `args` become `$1`, `$2`, … of `script`.
  */
 function becomeShell(script: string, args: readonly string[]): void {
-  // From Node.js 22.15 on.
+  // `process.execve` exists since Node.js 22.15.
   const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
   execve?.call(process, '/bin/sh', ['sh', '-c', script, 'rollcall', ...args], process.env);
 }
 
 /**
- * Ends this process as a program ended that ran in its place, so that whoever waits sees no difference. Returns where
- * the signal does not end us, as the first process of a container: the exit code then tells.
+ * Terminates this process with the signal that killed the wrapped program, so that the parent sees
+ * the same status. Returns if the signal has no effect, as for PID 1 of a container; the caller
+ * then uses the exit code.
  */
 export function endBy(signal: NodeJS.Signals, code: number): void {
   if (!DUMPING.has(signal)) return void process.kill(process.pid, signal);
-  // A core dump of ours could take the place of the program's own.
+  // Disable core dumps first, because a dump of this process could overwrite the program's own.
   const script = 'ulimit -c 0; kill -s "$1" "$$"; exit "$2"';
   becomeShell(script, [signal.slice('SIG'.length), String(code)]);
 }
 
-/** What is under way at the first signal may end; a second one does not wait for it. */
+/**
+ * Runs `run` until a termination signal. The first signal aborts it gracefully; a second one exits
+ * immediately.
+ */
 export async function untilSignal(run: (signal: AbortSignal) => Promise<void>): Promise<never> {
   const stop = new AbortController();
   let code = 0;

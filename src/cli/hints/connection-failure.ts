@@ -1,4 +1,7 @@
-/** No member has answered: who does listen at each address, and what to do about it. */
+/**
+ * Diagnoses why no member responded: probes each endpoint to find out what listens there, and
+ * suggests what to do.
+ */
 
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
@@ -6,15 +9,18 @@ import { connect as connectTls } from 'node:tls';
 import { type HostPort, parseHostPort } from '../../lib/net/address.js';
 import { EXIT, Exit, FIND_MEMBERS } from '../errors.js';
 
-/** More addresses would not say more. */
+/** Maximum number of endpoints to probe. More would not add information. */
 const ENDPOINTS_MAX = 8;
 const OTHER_ADDRESS =
   'name the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS';
 
-/** Another program listens there: waiting mends nothing. */
+/** Another program listens at the endpoint, so retrying does not help. */
 export class WrongAddress extends Exit {}
 
-/** undefined: a member listens at one of them after all. */
+/**
+ * Returns an error that explains what is wrong with each endpoint, or undefined if a member listens
+ * at one of them.
+ */
 export async function nobodyAnswers(endpoints: readonly string[]): Promise<Exit | undefined> {
   const asked = endpoints.slice(0, ENDPOINTS_MAX);
   const found = await Promise.all(asked.map(findListener));
@@ -31,23 +37,24 @@ export async function nobodyAnswers(endpoints: readonly string[]): Promise<Exit 
 
 const CONNECT_MS_MAX = 1_000;
 const ANSWER_MS_MAX = 500;
-/** Enough to know a page of metrics by. */
+/** Enough of a response to recognize a member's metrics page. */
 const ANSWER_BYTES_MAX = 65_536;
 const UNIMPLEMENTED = '12';
-/** An empty message, as gRPC frames it. */
+/** The gRPC frame of an empty message. */
 const NO_MESSAGE = Buffer.alloc(5);
 
-/** Nothing has come, and the connection is still open. */
+/** Sentinel for a probe that timed out with no data while the connection stayed open. */
 const NOTHING = Buffer.alloc(0);
-/** A process that is stopped or stuck still has its connections accepted, by the system. */
+/** The kernel still accepts connections for a process that is stopped or stuck. */
 const SILENT =
   'it accepts connections but does not answer: a member that hangs or is overloaded, or another program';
 const CLIENT_PORT = 'clients connect to another port (8655 unless it was set)';
 
 /**
- * The cause, instead of a guess. Asks what does no harm to anybody: a connection, a page, a call that every member
- * knows. Never rejects, and takes two seconds at most. undefined: a member listens there after all. `isStranger`: another
- * program does: the address is wrong, not the member.
+ * Finds out what listens at an endpoint, using only harmless probes: a TCP connection, an HTTP GET,
+ * and an RPC that every member supports. Never rejects, and takes at most two seconds. Returns
+ * undefined if a member listens there. `isOtherProgram` means that the address is wrong, not that
+ * the member is down.
  */
 export async function findListener(endpoint: string) {
   const place = parseHostPort(endpoint)!;
@@ -66,7 +73,10 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   ENETUNREACH: 'no route to network',
 };
 
-/** Undefined: it is accepted. */
+/**
+ * Opens a TCP connection. Returns the reason for a failure, or undefined if the connection is
+ * accepted.
+ */
 export function connectionProblem(place: HostPort): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect(place);
@@ -99,12 +109,17 @@ async function whichOther(place: HostPort, answer: Buffer): Promise<string> {
   return 'something else listens there, not a member';
 }
 
-/** It begins with its settings, unasked. */
+/**
+ * Returns whether the response starts with a SETTINGS frame, which an HTTP/2 server sends first.
+ */
 function isHttp2(answer: Buffer): boolean {
   return answer.length >= 9 && answer[3] === 4 && answer.readUInt32BE(5) === 0;
 }
 
-/** Every member, of whatever version, says how it is. */
+/**
+ * Identifies an HTTP/2 server by calling `Cluster.Status`, which members of every version
+ * implement.
+ */
 function whichHttp2(endpoint: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const session = connectHttp2(`http://${endpoint}`);
@@ -133,7 +148,9 @@ function whichHttp2(endpoint: string): Promise<string | undefined> {
   });
 }
 
-/** Its first words, as far as they come in time. */
+/**
+ * Sends `text` and returns the beginning of the response, as much as arrives before the timeout.
+ */
 function answerTo(place: HostPort, text: string): Promise<Buffer> {
   return new Promise((resolve) => {
     const parts: Buffer[] = [];
@@ -156,7 +173,10 @@ function answerTo(place: HostPort, text: string): Promise<Buffer> {
   });
 }
 
-/** Whoever it is: nothing is sent to it. */
+/**
+ * Returns whether the server speaks TLS. Its certificate is not verified, which is safe because no
+ * data is sent.
+ */
 function speaksTls(place: HostPort): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTls({ ...place, rejectUnauthorized: false });
@@ -166,7 +186,8 @@ function speaksTls(place: HostPort): Promise<boolean> {
     };
     socket.setTimeout(CONNECT_MS_MAX, () => settle(false));
     socket.once('secureConnect', () => settle(true));
-    // One that wants a certificate of ours has spoken TLS to say so.
+    // A TLS alert, such as a demand for a client certificate, also proves that the server speaks
+    // TLS.
     socket.once('error', ({ code = '' }: NodeJS.ErrnoException) => settle(/ALERT/.test(code)));
   });
 }

@@ -1,6 +1,6 @@
 /**
- * What to say of a service, an instance or a path that is not there: near names from what is. Looking for
- * them never fails and never hides the answer that caused it.
+ * "Not found" errors for services, instances, paths and namespaces, with "did you mean"
+ * suggestions. Looking up suggestions never throws, so it cannot hide the original error.
  */
 
 import type { Client } from '../../client/index.js';
@@ -14,7 +14,10 @@ import { note, printable } from '../output.js';
 import type { InstanceName } from '../parse.js';
 import { nodesBelow } from '../walk.js';
 
-/** Of a folder's children; a near name further down is worth no more questions. */
+/**
+ * Maximum number of child names to search for suggestions. More would not be worth the extra
+ * requests.
+ */
 const NAMES_MAX = 20 * PAGE_NODES_MAX;
 const CLIMB_MAX = 64;
 
@@ -22,7 +25,10 @@ export async function noSuchService(client: Client, service: string): Promise<Ex
   return unknownService(service, await serviceNames(client));
 }
 
-/** undefined: it is there, or nobody could say. */
+/**
+ * Returns a "not found" error if the service does not exist, or undefined if it exists or the
+ * lookup fails.
+ */
 export async function missingService(client: Client, service: string): Promise<Exit | undefined> {
   const names = await serviceNames(client);
   return names === undefined || names.includes(service)
@@ -40,7 +46,10 @@ function unknownService(service: string, names: readonly string[] | undefined): 
   return new Failure(`no service '${service}'${empty}${near}`, hint);
 }
 
-/** `known`: ids of the service besides those on the roll, as from its record; none: nobody has left it. */
+/**
+ * Returns a "not found" error for an instance. `departedIds` are IDs from the service's departure
+ * record, which are also used as suggestions.
+ */
 export async function noSuchInstance(
   client: Client,
   { service, id }: InstanceName,
@@ -58,14 +67,20 @@ export async function noSuchInstance(
   return new Failure(message, hint);
 }
 
-/** On stderr, after an empty list: is it the name that is wrong? */
+/**
+ * Prints a warning with similar names to stderr if the service does not exist. Call it after an
+ * empty result, which may be due to a typo.
+ */
 export async function hintService(client: Client, service: string): Promise<void> {
   const names = await serviceNames(client);
   if (names === undefined || names.includes(service)) return;
   note(printable(`no service '${service}'${describeNear(nearNames(service, names))}`));
 }
 
-/** Runs `use`, and tells its NO_NODE in terms of what is there. */
+/**
+ * Runs `action` and replaces a NO_NODE error with one that names the missing path segment and
+ * suggests similar paths.
+ */
 export async function onPath<T>(client: Client, path: string, use: () => Promise<T>): Promise<T> {
   try {
     return await use();
@@ -101,12 +116,12 @@ async function childNames(client: Client, folder: string): Promise<string[]> {
     for await (const { path } of nodesBelow(client, folder))
       if (names.push(nameOf(path)) === NAMES_MAX) break;
   } catch {
-    // What was found so far will do.
+    // The names found so far are good enough for suggestions.
   }
   return names;
 }
 
-/** undefined: nobody could say. */
+/** Returns the names of all services, or undefined if the request fails. */
 async function serviceNames(client: Client): Promise<string[] | undefined> {
   const services = await client.services().catch(() => undefined);
   return services?.map(({ service }) => service);
@@ -114,7 +129,11 @@ async function serviceNames(client: Client): Promise<string[] | undefined> {
 
 const ANSWER_MS_MAX = 1_000;
 
-/** undefined: it is there, or who asks may not know. Members tell all others the same of both. */
+/**
+ * Returns a "not found" error if the namespace does not exist, or undefined if it exists or this
+ * client may not list namespaces. Members return the same error for a missing namespace as for a
+ * forbidden one.
+ */
 export async function noSuchNamespace(
   endpoints: readonly string[],
   wanted: string,

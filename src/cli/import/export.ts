@@ -1,4 +1,7 @@
-/** `rollcall tree export`: a subtree as lines, parents first, in pages. It is not one moment: a backup is. */
+/**
+ * `rollcall tree export`: writes a subtree as newline-delimited JSON, parents first, reading it
+ * page by page. Unlike a backup, it is not a consistent snapshot.
+ */
 import type { Client, TreeNode } from '../../client/index.js';
 import { isRollcallError } from '../../model/errors.js';
 import { EXIT, Exit } from '../errors.js';
@@ -27,7 +30,7 @@ export async function runExport(client: Client, top: string): Promise<void> {
   if (tally.leftOut > 0) throw new Exit(EXIT.failure);
 }
 
-/** undefined: it is left out, or gone. */
+/** Converts a node for export. Returns undefined if it is skipped or has been deleted meanwhile. */
 async function movedNode(
   client: Client,
   { path, data, stat, isNull }: TreeNode,
@@ -42,7 +45,8 @@ async function movedNode(
     const list = await client.acl(path);
     if (list === undefined) return undefined;
     const { acl } = list;
-    // A page shows nodes that may not be read, without their data and what is below them.
+    // Check read access explicitly: a listing includes unreadable nodes, but without their data and
+    // children.
     if (acl.length > 0) await client.get(path);
     const node = { path, data: isNull ? null : data, kind, ttlMs, acl, version, createCount };
     if (!isMasked(acl)) return node;

@@ -1,4 +1,7 @@
-/** Nodes as lines of JSON: for people, for `grep`, and for `rollcall tree import`. What is wrong is told with its line. */
+/**
+ * The NDJSON export format: one node per line, readable by people, `grep` and
+ * `rollcall tree import`. Parse errors include the line number.
+ */
 
 import { createReadStream } from 'node:fs';
 import * as v from 'valibot';
@@ -17,7 +20,7 @@ const LINE_FEED = 0x0a;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const Count = v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(0)), 0);
 
-/** Fields that are left out have their defaults. */
+/** Schema of one NDJSON line. Omitted fields take their default values. */
 const Line = v.strictObject({
   path: v.string(),
   data: v.optional(v.string(), ''),
@@ -45,7 +48,10 @@ export function lineOf({ path, data, acl, ...rest }: MovedNode): string {
   return jsonText(line);
 }
 
-/** Throws a text that says what is wrong. */
+/**
+ * Parses and validates one NDJSON line. Throws an error that describes the problem if the line is
+ * invalid.
+ */
 export function nodeOfLine(text: string): MovedNode {
   const parsed = v.safeParse(Line, parseJson(text));
   if (!parsed.success) throw new Error(describeIssue(parsed.issues[0]));
@@ -80,7 +86,10 @@ export interface NumberedNode {
   readonly line: number;
 }
 
-/** `-`: standard input. Ends with an error at the first line that is wrong. */
+/**
+ * Yields the nodes of an NDJSON file, or of standard input if `file` is `-`. Throws at the first
+ * invalid line.
+ */
 export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
   const name = file === '-' ? 'standard input' : file;
   const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -101,7 +110,10 @@ export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
   }
 }
 
-/** undefined, and nothing more: a line is too long to be a node. */
+/**
+ * Splits a byte stream into lines. If a line exceeds the maximum length, yields undefined and
+ * stops.
+ */
 export async function* splitLines(
   stream: AsyncIterable<Buffer>,
 ): AsyncGenerator<Uint8Array | undefined> {
@@ -122,22 +134,24 @@ export async function* splitLines(
   if (held > 0) yield Buffer.concat(parts);
 }
 
-/** A node on its way from one tree to another: what can be kept of it. */
+/**
+ * A node being exported or imported, with the attributes that can be carried over to another tree.
+ */
 export interface MovedNode {
   readonly path: string;
-  /** null: none at all, which ZooKeeper's clients tell from empty data. */
+  /** The node's data. Null means no data, which ZooKeeper clients distinguish from empty data. */
   readonly data: Uint8Array | null;
   readonly kind: Exclude<NodeKind, 'ephemeral'>;
   readonly ttlMs: number;
-  /** Empty: everyone may do everything. */
+  /** The node's ACL. An empty list grants all permissions to everyone. */
   readonly acl: readonly AclEntry[];
-  /** Changes of the data. */
+  /** Number of times the data has been changed. */
   readonly version: number;
-  /** Creates below it, ever: the next number of a sequential name. */
+  /** Number of children ever created under the node, which is also the next sequential suffix. */
   readonly createCount: number;
 }
 
-/** Why no tree here can hold it. */
+/** Returns the reason why a Rollcall tree cannot store the node, or undefined if it is valid. */
 export function nodeProblem(node: MovedNode): string | undefined {
   const { path, data, acl, version, createCount, kind, ttlMs } = node;
   if ((kind === 'ttl') !== ttlMs > 0) return 'ttlMs belongs to nodes of kind ttl, above 0';
@@ -152,31 +166,45 @@ export function nodeProblem(node: MovedNode): string | undefined {
   );
 }
 
-/** Everyone's list, as it is kept here: empty. */
+/**
+ * Converts the fully open ACL (world, all permissions) to the empty list, which is how Rollcall
+ * stores it.
+ */
 export function keptAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
   const [first] = acl;
   const isOpen = first?.scheme === 'world' && first.permissions === PERMISSIONS_ALL;
   return acl.length === 1 && isOpen ? [] : acl;
 }
 
-/** Whoever may not change a list is shown "x" in the place of its digests: kept so, it would keep everybody out. */
+/**
+ * Returns whether an ACL has masked digests. A client without the admin permission sees "x" instead
+ * of each digest, and importing such an ACL would lock everyone out.
+ */
 export function isMasked(acl: readonly AclEntry[]): boolean {
   return acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
 }
 
 export const MASKED = 'only those who may change its access list can read it';
 
-/** Where a path below `from` stands below `to`; undefined: it is not below it. */
+/**
+ * Moves a path from under `from` to under `to`. Returns undefined if the path is not within `from`.
+ */
 export function movedPath(path: string, from: string, to: string): string | undefined {
   if (!isWithin(path, from)) return undefined;
   const rest = path === from ? '' : path.slice(from === ROOT ? 0 : from.length);
   return (to === ROOT ? rest : to + rest) || ROOT;
 }
 
-/** Only the first are named; the others appear once these are corrected. */
+/**
+ * Maximum number of problem nodes to report individually. Further ones show up once these are
+ * fixed.
+ */
 const NAMED_MAX = 20;
 
-/** `there`: as it comes, already. `differing`: something else is there, and stays. */
+/**
+ * The result of importing one node. `there`: an identical node already exists. `differing`: a
+ * different node exists and was left unchanged.
+ */
 export type Fate = 'created' | 'there' | 'differing' | 'replaced';
 
 export class Tally {
@@ -190,7 +218,7 @@ export class Tally {
     if (fate === 'differing') this.#name(`${path}: differs from what is there, which stays`);
   }
 
-  /** With all below it. */
+  /** Records a node that is skipped together with its subtree. */
   leaveOut(path: string, why: string): void {
     this.leftOut++;
     this.#name(`${path}: left out: ${why}`);

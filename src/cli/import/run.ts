@@ -1,4 +1,7 @@
-/** `rollcall tree import`: from lines or from a live ZooKeeper into the tree, and what came of it. */
+/**
+ * Implements `rollcall tree import`: copies nodes from an NDJSON file or a live ZooKeeper into the
+ * tree, and prints a summary.
+ */
 
 import { createReadStream } from 'node:fs';
 import { mkdtemp, open, rm } from 'node:fs/promises';
@@ -63,7 +66,9 @@ export async function runImport(
   if (tally.leftOut > 0) throw new Exit(EXIT.failure);
 }
 
-/** The first line names the top of what is moved. */
+/**
+ * Yields the nodes of an NDJSON file. The first line determines the root path that `--to` replaces.
+ */
 async function* fromLines(file: string, to: string | undefined): AsyncGenerator<MovedNode> {
   const lines = readNodes(file);
   const first = await lines.next();
@@ -120,15 +125,16 @@ function isFedBack(top: string, to: string | undefined): boolean {
 }
 
 /**
- * A copy of a tree into itself, as of `/a` to `/a/b`, would find what it writes among what it reads, and never end. So
- * all of it is read first, into a file without a name: a tree may be larger than the memory of this process.
+ * Reads all nodes into an unlinked temporary file before yielding any. A copy of a tree into
+ * itself, such as `/a` to `/a/b`, would otherwise read its own writes and never finish. A file is
+ * used because the tree may not fit in memory.
  */
 async function* readBefore(nodes: AsyncIterable<MovedNode>): AsyncGenerator<MovedNode> {
   const folder = await mkdtemp(join(tmpdir(), 'rollcall-import-'));
   const path = join(folder, 'nodes.jsonl');
   const file = await open(path, 'wx+', 0o600);
   try {
-    // Nothing is left of it, however this process ends.
+    // Unlink the open file now, so that nothing is left behind however this process exits.
     await rm(folder, { recursive: true });
     for await (const node of nodes) await file.write(`${lineOf(node)}\n`);
     const lines = createReadStream('', { fd: file, start: 0, autoClose: false });
@@ -138,14 +144,23 @@ async function* readBefore(nodes: AsyncIterable<MovedNode>): AsyncGenerator<Move
   }
 }
 
-/** One transaction: no member is busy with it for long, and it fits into a request. */
+/**
+ * Size limits for one transaction, so that it fits in a request and does not block a member for
+ * long.
+ */
 const BATCH_STEPS = 500;
 const BATCH_BYTES = 256 * 1024;
-/** Somebody else writes there too, or an answer was lost on the way: what is there by now is looked at again. */
+/**
+ * Maximum attempts per batch. A batch is re-read and retried after a conflict with another writer
+ * or a lost response.
+ */
 const ATTEMPTS_MAX = 5;
-/** A new cluster agrees on what all its members can read within moments. */
+/**
+ * Delay before retrying after NEWER_VERSION. A new cluster needs a moment to agree on a cluster
+ * version that all members support.
+ */
 const AGREED_MS = 1_000;
-/** They concern one node, and the others can do without it. */
+/** Error codes that concern a single node. The import skips that node and continues. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_NODE',
   'NO_PARENT',
@@ -156,24 +171,31 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DENIED',
 ]);
 
-/** `enter`: it is made, or found. `leave`: all below it was. */
+/**
+ * A step of the depth-first import. `enter` creates or finds the node, and `leave` follows after
+ * all its descendants.
+ */
 interface Step {
   readonly type: 'enter' | 'leave';
   readonly copy: NodeCopy;
 }
 
 /**
- * Writes nodes into the tree in transactions of bounded size, parents before children. Whatever is there already stays, so that
- * the same nodes written twice, or after a run that was cut off, are completed and not repeated. Invariant: a node's own access
- * list is in force for reading from the moment it exists.
+ * Writes nodes to the tree in transactions of bounded size, parents before children. Existing nodes
+ * are kept, so the import is idempotent and a rerun completes an interrupted one.
+ *
+ * Invariant: a node's own ACL restricts reads from the moment that the node exists.
  */
 export class TreeWriter {
   readonly #client: Client;
   readonly #tally: Tally;
   readonly #overwrite: boolean;
-  /** On the way to the latest node. */
+  /** The imported nodes on the path from the root to the most recent node. */
   readonly #above: NodeCopy[] = [];
-  /** The latest node that had to be made above one: siblings follow each other. */
+  /**
+   * The last missing parent that was created. Remembering one is enough, because siblings arrive
+   * consecutively.
+   */
   #made = ROOT;
   #steps: Step[] = [];
   #bytes = 0;
@@ -219,7 +241,9 @@ export class TreeWriter {
     }
   }
 
-  /** Of a part of a tree, or of lines that somebody has picked. */
+  /**
+   * Creates ancestors that are not in the input, as when importing a subtree or hand-picked lines.
+   */
   async #makeParents(path: string): Promise<void> {
     this.#made = path;
     if (path === ROOT) return;
@@ -229,7 +253,10 @@ export class TreeWriter {
     });
   }
 
-  /** False: one of them is refused, and nothing of all was done. A single one is then left out. */
+  /**
+   * Applies a batch, with retries. Returns false, with nothing applied, if one of several steps is
+   * rejected. If the batch is a single rejected step, that node is skipped.
+   */
   async #attempt(steps: readonly Step[]): Promise<boolean> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -269,7 +296,7 @@ export class TreeWriter {
     for (const { node, fate } of entered) this.#tally.settled(node.path, fate!);
   }
 
-  /** undefined: there is no such node. */
+  /** Reads the existing node and its ACL. Returns undefined if the node does not exist. */
   async #look(path: string): Promise<Found | undefined> {
     const node = await this.#client.get(path).catch(unlessDenied);
     if (node === undefined) return undefined;
@@ -291,17 +318,20 @@ function unlessDenied(error: unknown): null {
 interface NodeCopy {
   readonly node: MovedNode;
   hasChildren: boolean;
-  /** undefined: not looked at yet, or refused. */
+  /** The outcome for this node. Undefined if it has not been examined yet or was rejected. */
   fate: Fate | undefined;
-  /** It has to be made, or its data has to be replaced. */
+  /** The write that the node needs: creating it, or replacing its data. */
   task: 'create' | 'set' | undefined;
-  /** Its list is not yet the one that it is to have. */
+  /** Whether the node's final ACL still has to be set. */
   isUnlisted: boolean;
-  /** What it has counted already. */
+  /** The create count of the node that already exists in the tree. */
   createCount: number;
 }
 
-/** null: it may not be seen. */
+/**
+ * A node that already exists in the target tree. A field is null if permission to read it was
+ * denied.
+ */
 interface Found {
   readonly node: TreeNode | null;
   readonly list: AclResult | null;
@@ -309,7 +339,10 @@ interface Found {
 
 type Change = (t: Transaction) => void;
 
-/** Behind the list of a node until all is below it that belongs there: others may still not read it. */
+/**
+ * ACL entry that is appended to a node's ACL until all its descendants are imported. It allows the
+ * import to write, but does not grant read access.
+ */
 const MEANWHILE: AclEntry = {
   scheme: 'world',
   id: 'anyone',
@@ -321,7 +354,11 @@ function newCopy(node: MovedNode): NodeCopy {
   return { node, hasChildren: false, ...unknown };
 }
 
-/** Again after an attempt whose end is not known: what that has done is not taken for somebody else's. */
+/**
+ * Compares a node with what already exists, and decides what to write. It runs again after an
+ * attempt with an unknown outcome, and then keeps the earlier outcome so that the import's own
+ * writes are not counted as pre-existing.
+ */
 function judge(copy: NodeCopy, found: Found | undefined, overwrite: boolean): void {
   const { node } = copy;
   if (found === undefined) {
@@ -352,7 +389,10 @@ function entering({ node, hasChildren, task }: NodeCopy): Change[] {
   return isCounted ? [write, (t) => t.advanceCounters(path, { version, createCount })] : [write];
 }
 
-/** Creating what is below it has counted too. */
+/**
+ * Returns the changes to apply after a node's descendants are imported. The create count is set
+ * only now, because creating the children increments it.
+ */
 function leaving({ node, fate, hasChildren, task, createCount: counted }: NodeCopy): Change[] {
   const { path, createCount } = node;
   const isCounted = task === 'create' ? !hasChildren : counted >= createCount;
@@ -371,9 +411,12 @@ function isSameData({ data, isNull }: TreeNode, wanted: Uint8Array | null): bool
   return isNull !== true && Buffer.compare(data, wanted) === 0;
 }
 
-/** With a megabyte each it is still no burden. */
+/**
+ * Number of nodes to fetch at once. Memory use stays acceptable even if each node has one megabyte
+ * of data.
+ */
 const PAGE_NODES = 128;
-/** ZooKeeper's own, in every one of them. */
+/** ZooKeeper's internal subtree, which exists on every ZooKeeper server and is not imported. */
 const OWN_PATH = '/zookeeper';
 const FORBIDDEN = 'ZooKeeper lets only others read it: name one of them, zk://USER:PASSWORD@…';
 
@@ -405,7 +448,10 @@ class ZooKeeperTree {
     yield* this.#readAll([top]);
   }
 
-  /** The next page is asked for before this one is written. */
+  /**
+   * Yields the given nodes and their subtrees. Prefetches the next page while the current one is
+   * being written.
+   */
   async *#readAll(paths: readonly string[]): AsyncGenerator<MovedNode> {
     let coming = this.#findAll(paths.slice(0, PAGE_NODES));
     for (let end = PAGE_NODES; end < paths.length + PAGE_NODES; end += PAGE_NODES) {
@@ -421,7 +467,7 @@ class ZooKeeperTree {
 
   #findAll(paths: readonly string[]): Promise<readonly (FoundThere | undefined)[]> {
     const found = Promise.all(paths.map((path) => this.#find(path)));
-    // Whoever stops before its turn does not ask what became of it.
+    // Avoid an unhandled rejection if the consumer stops before it awaits this prefetched page.
     found.catch(() => {});
     return found;
   }
@@ -433,7 +479,10 @@ class ZooKeeperTree {
     return paths.filter((each) => each !== OWN_PATH);
   }
 
-  /** undefined: it is not to be moved, or gone. */
+  /**
+   * Fetches a node from ZooKeeper. Returns undefined if the node no longer exists or is not to be
+   * imported.
+   */
   async #find(path: string): Promise<FoundThere | undefined> {
     try {
       const asked = [this.#ask(GET_DATA, path), this.#askAcl(path)] as const;
@@ -483,7 +532,10 @@ class ZooKeeperTree {
   }
 }
 
-/** ZooKeeper tells creates and deletes below a node in one number: with the children that are left, it gives the creates. */
+/**
+ * Decodes a ZooKeeper Stat. Its cversion counts both creates and deletes of children, so the number
+ * of creates is (cversion + numChildren) / 2.
+ */
 function readStat(reader: JuteReader) {
   for (let times = 4; times > 0; times--) reader.long();
   const version = Math.max(0, reader.int());

@@ -1,4 +1,7 @@
-/** `rollcall config check`: what `serve` would use and where each value comes from, or all that is wrong. */
+/**
+ * Implements `rollcall config check`: prints the settings that `serve` would use and the source of
+ * each, or all validation errors.
+ */
 import { ignoredMembers, ownerProblem, readFolder } from '../../server/data-dir.js';
 import { Failure } from '../errors.js';
 import { type Column, note, printList, printTable } from '../output.js';
@@ -34,7 +37,7 @@ export async function checkConfig(flags: ServeFlags, output: Output): Promise<vo
     ignored === undefined ? settings : { ...settings, 'initial-members': folder!.founders.voters };
   const rows = SETTING_NAMES.map((setting) => ({
     setting,
-    // Programs find every setting, too.
+    // Use null for an unset value, so that JSON and YAML output lists every setting.
     value: shown(effective[setting]) ?? null,
     source:
       effective[setting] === settings[setting]
@@ -51,13 +54,19 @@ function placeProblems(options: MemberOptions, { listen }: ReadSettings['sources
   return problems.filter((problem) => problem !== undefined);
 }
 
-/** The founders as a file has them: names with their addresses. */
+/**
+ * Converts the initial members to a map from name to address, as in a config file. Other values are
+ * returned unchanged.
+ */
 function shown(value: unknown): unknown {
   if (!Array.isArray(value) || typeof value[0] === 'string') return value;
   return Object.fromEntries(value.map(({ name, peerAddress }) => [name, peerAddress]));
 }
 
-/** A label names the setting where a file is concerned; the table has said that already. */
+/**
+ * Formats the source of a setting. A config file label ends with the setting's name, which is
+ * removed because the table has a column for it.
+ */
 function sourceOf(setting: string, label: string | undefined): string {
   if (label !== undefined) return label.replace(`: ${setting}`, '');
   return setting === 'peer-port' ? 'initial-members' : 'default';

@@ -1,4 +1,7 @@
-/** The log of a member: to stderr, as JSON for machines, as plain lines for a person at a terminal. */
+/**
+ * Creates a member's logger. It writes to stderr: JSON lines by default, and plain text if stderr
+ * is a terminal.
+ */
 import { pino } from 'pino';
 import { RecentLog } from '../../model/log-buffer.js';
 import { escapeHidden } from '../output.js';
@@ -15,11 +18,12 @@ export function createLogger({
     level: logLevel,
     base: { member: name },
     timestamp: pino.stdTimeFunctions.isoTime,
-    // What clients call themselves stands in it, and people read it in terminals.
+    // Escape invisible characters, because log lines contain client-supplied names and are read in
+    // terminals.
     hooks: { streamWrite: escapeHidden },
     formatters: { level: (label: string) => ({ level: label }) },
   };
-  // Synchronous: the last words of a failing member are the ones that matter.
+  // Write synchronously, so that the last log lines of a crashing member are not lost.
   const file = pino.destination({ dest: 2, sync: true });
   const lines = process.stderr.isTTY
     ? { write: (line: string) => file.write(`${plainLogLine(line)}\n`) }

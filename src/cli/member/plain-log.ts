@@ -1,7 +1,13 @@
-/** Log lines for a person at a terminal: `12:04:09.113 warn  r1 message key=value`. */
+/**
+ * Formats JSON log records as plain lines for a terminal:
+ * `12:04:09.113 warn  r1 message key=value`.
+ */
 import { printable, printableLines } from '../output.js';
 
-/** What is no line of our log (a stack trace, a warning of Node's) stays as it is. */
+/**
+ * Formats one log line. Anything that is not a JSON log record, such as a stack trace or a Node.js
+ * warning, is returned unchanged.
+ */
 export function plainLogLine(line: string): string {
   const record = parse(line);
   if (record === undefined) return line;

@@ -1,63 +1,82 @@
 /**
- * How the process of a member is set up, for speed and for memory. Figures: docs/reference/performance.md, "Where the
- * memory goes".
+ * Process tuning for a member, for speed and memory use. For measurements, see "Where the memory
+ * goes" in docs/reference/performance.md.
  */
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { DESCRIPTORS_RESERVED } from '../../model/limits.js';
 import { systemLimit } from '../../server/diagnostics/system-limit.js';
 
-/** Read by Node and by glibc before any code of ours runs: whoever starts a member gives it these. */
+/**
+ * Environment variables for a member process. Node.js and glibc read them before any Rollcall code
+ * runs, so the process that starts a member must set them.
+ */
 export const MEMBER_ENVIRONMENT = {
-  /** Threads for the disk: the log does not wait for checkpoints. */
+  /**
+   * Size of the thread pool for disk I/O. It is large enough that log writes do not queue behind
+   * checkpoint writes.
+   */
   UV_THREADPOOL_SIZE: '8',
-  /** Otherwise memory that one thread has freed is not there for the others. */
+  /**
+   * Limits glibc to two malloc arenas. With more, memory that one thread has freed is unavailable
+   * to the others.
+   */
   MALLOC_ARENA_MAX: '2',
   /**
-   * Bytes. Large blocks, of the log and of checkpoints, go back to the system when they are freed: otherwise glibc raises
-   * this by itself, and keeps the gaps that they leave.
+   * Fixed mmap threshold in bytes, so that large log and checkpoint buffers are returned to the OS
+   * when they are freed. By default glibc raises the threshold dynamically and retains the
+   * fragmented memory.
    */
   MALLOC_MMAP_THRESHOLD_: '262144',
   MALLOC_TRIM_THRESHOLD_: '1048576',
 } as const;
 
 /**
- * How much the heap, and the buffers that it holds, may grow until all of it is looked through, in percent of
- * what lived the last time. The engine would go by how fast it was then: with large values it looked far too
- * often, with small ones too rarely.
+ * How much the heap and its external buffers may grow before the next full garbage collection, in
+ * percent of the live size after the last one. V8's default heuristic depends on recent GC speed;
+ * it collected far too often with large values and too rarely with small ones.
  */
 const HEAP_GROWING_PERCENT = 200;
 
-/** Once the member serves: with other settings Node compiles its own modules instead of taking them from its cache. */
+/**
+ * Sets V8's heap growth factor. Call it only after startup, because with non-default V8 flags
+ * Node.js compiles its built-in modules instead of loading them from its code cache.
+ */
 export function setHeapGrowth(): void {
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
 }
 
-/** Joins, losses and elections are rare: the engine would throw their code away after a quiet hour, and begin anew when they come. */
+/**
+ * Disables V8 bytecode flushing. Joins, failures and elections are rare, so V8 would discard their
+ * code after an idle hour and recompile it just when it is needed.
+ */
 export function keepCompiledCode(): void {
   setFlagsFromString('--no-flush-bytecode');
 }
 
 /**
- * Its memory holds keys and what clients have stored: a core file of this process, or of one that it starts, has none of it.
- * Where the system has no such switch the service manager must allow no core files.
+ * Excludes all memory from core dumps of this process and its children, because the memory holds
+ * keys and client data. On systems without `coredump_filter`, the service manager must disable core
+ * dumps.
  */
 export function keepMemoryOffDisk(): void {
   try {
     writeFileSync('/proc/self/coredump_filter', '0');
   } catch {
-    // Not Linux, or built without core files.
+    // The file is missing on systems other than Linux, and on kernels built without core dump
+    // support.
   }
 }
 
-/** Of files open at once; undefined where the system does not say, or sets none. */
+/** Returns the process's limit on open files, or undefined if it is unknown or unlimited. */
 export function descriptorLimit(): number | undefined {
   return systemLimit('Max open files');
 }
 
 /**
- * How many connections of clients this process has descriptors for. What is left belongs to the other members, the log
- * and the state: without a descriptor for a new file a member would have to stop.
+ * Caps the number of client connections to fit the file descriptor limit. Some descriptors are
+ * reserved for peer connections, the log and checkpoints, because a member that cannot open a new
+ * file has to stop.
  */
 export function connectionsWithin(wanted: number, limit = descriptorLimit()): number {
   if (limit === undefined) return wanted;

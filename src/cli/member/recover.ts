@@ -1,6 +1,7 @@
 /**
- * What `rollcall recover` and `backup restore` say: which folder counts and why, what may be missing, and what to start next. Nothing is
- * done here.
+ * Command handlers and output for `rollcall recover` and `rollcall backup restore`. They report
+ * which data directory was chosen and why, which writes may be lost, and what to start next. The
+ * recovery itself is implemented in the server.
  */
 import { resolve } from 'node:path';
 import { STANDARD } from '../../backup/backup-file.js';
@@ -23,7 +24,7 @@ import { startFailure } from './start-failure.js';
 export interface RecoverFlags extends TrustFlags {
   readonly to: string;
   readonly acceptDataLoss?: true;
-  /** For the audit. */
+  /** The actor to record in the audit log. */
   readonly actor: string;
 }
 
@@ -49,13 +50,16 @@ export async function runRecover(folders: readonly string[], flags: RecoverFlags
   for (const line of describeRecovery(recovery, { out, isDryRun, now })) printText(line);
 }
 
-/** Most of them say what helps. */
+/**
+ * Converts a recovery error to a CLI failure. Most of these errors already include a hint in their
+ * message.
+ */
 function failure(error: unknown, out: string): unknown {
   if (isRollcallError(error) && error.code !== 'NEWER_VERSION') return new Failure(error.message);
   return folderFailure(error, out);
 }
 
-/** Of a command that writes a new data folder. */
+/** Converts an error from a command that writes a new data directory to a CLI failure. */
 function folderFailure(error: unknown, out: string): unknown {
   const isBusy = (error as NodeJS.ErrnoException).code === 'EBUSY';
   if (isBusy) return new Failure((error as Error).message, 'stop that member first');
@@ -113,14 +117,17 @@ export function describeRecovery(recovery: Recovery, { out, isDryRun, now }: Tel
   ];
 }
 
-/** Of the data that were in the new folder. */
+/** Describes where the previous contents of the target directory were moved, if it had any. */
 function describeBefore(before: string | undefined): string[] {
   return before === undefined
     ? []
     : [`what was there before is in ${before}: delete it once all is well`];
 }
 
-/** What was acknowledged is on a majority: it is all here when no majority lies outside the folders that are sound. */
+/**
+ * Describes which acknowledged writes may be lost. Every acknowledged write is on a majority of
+ * voters, so none is lost unless the voters without an intact data directory form a majority.
+ */
 function describeLosses({ holdings, taken }: Recovery, now: number): string[] {
   const { voters } = taken.configuration;
   const sound = holdings.filter(({ damage }) => damage === undefined);
@@ -150,7 +157,7 @@ export interface RestoreFlags {
   readonly name?: string;
   readonly replace?: string;
   readonly keepOldData?: true;
-  /** For the audit. */
+  /** The actor to record in the audit log. */
   readonly actor: string;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Runs a member from its flags until it is told to stop: prints one line when it serves, leaves cleanly
- * on a signal (or when its parent is gone, if asked), and ends with code 1 when the member fails, 4 when it is barred.
+ * Runs a member for `rollcall serve`. Prints one line when the member is ready, and shuts down
+ * gracefully on a signal or, with `--exit-with-parent`, when the parent process exits. Exits with
+ * code 1 if the member fails, and 4 if it must not be restarted on this data directory.
  */
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
@@ -22,10 +23,17 @@ import {
 } from './process.js';
 import { openDataDir, startFailure } from './start-failure.js';
 
-/** An unprotected member reminds its operator this often: once a minute it hid what else the log says. */
+/**
+ * How often an unprotected member repeats its warning. A warning every minute drowned out the rest
+ * of the log.
+ */
 const EXPOSURE_REMINDER_MS = 24 * 3_600_000;
 
-/** The limit that containers often have, 20,000 files, leaves a few connections less than the default: that is no news. */
+/**
+ * Log a reduced connection limit only below this fraction of the requested one. The common
+ * container limit of 20,000 open files allows slightly fewer connections than the default, which is
+ * not worth reporting.
+ */
 const ROOM_SHARE_MIN = 0.9;
 
 export async function runMember(flags: ServeFlags): Promise<void> {
@@ -33,7 +41,8 @@ export async function runMember(flags: ServeFlags): Promise<void> {
   keepCompiledCode();
   const { options, isMeant } = await memberOptions(flags);
   const logger = createLogger(options);
-  // Before anything is written: whoever sees the member's files may ask it to end.
+  // Install the signal handlers before writing any file, because another process may signal the
+  // member as soon as it sees those files.
   const stop = stopSignal(logger, flags.exitWithParent === true);
   await openDataDir(options.dataDir);
   const problem = reachProblem(options, isMeant);
@@ -43,7 +52,10 @@ export async function runMember(flags: ServeFlags): Promise<void> {
   await serveUntilStopped(member, options, logger, stop);
 }
 
-/** `isMeant`: somebody said where to listen. */
+/**
+ * Loads and validates the member's settings. `isListenExplicit` is true if the operator set
+ * `listen`.
+ */
 async function memberOptions(flags: ServeFlags) {
   const { parsed, sources } = await readSettings(flags, process.env);
   if (!parsed.ok) throw new UsageError(parsed.problems.join('\n'), 'see `rollcall serve --help`');
@@ -58,7 +70,7 @@ async function start(
   try {
     return await startMember(await memberConfig(options, logger, stop));
   } catch (error) {
-    // Told to stop while it still waited for the other founders.
+    // The member was asked to stop while it was still waiting for the other initial members.
     if (stop.aborted) {
       logger.info({ cause: stop.reason }, 'stopping: it has not served yet');
       process.exit(EXIT.ok);
@@ -88,7 +100,11 @@ async function memberConfig(
   };
 }
 
-/** In the order in which they open. Loaded before the member starts: meanwhile it could miss an election. */
+/**
+ * Loads the modules of the enabled protocols, in the order in which their listeners start. This
+ * runs before the member starts, because loading blocks the event loop and could make the member
+ * miss an election.
+ */
 function loadDoors({ doors }: MemberOptions): Promise<MemberConfig['doors']> {
   const inOrder = Object.values(doors).sort((a, b) => rankOf(a) - rankOf(b));
   const beside = Object.keys(doors);
@@ -133,7 +149,10 @@ async function serveUntilStopped(
   process.exit(known.code);
 }
 
-/** From whichever life the member is in. */
+/**
+ * Creates the schedule for automatic backups. Each backup uses the member's current service, which
+ * changes when the member restarts in-process.
+ */
 function backupsOf(
   member: RunningMember,
   plan: BackupPlan,
@@ -154,8 +173,9 @@ export function readyLine({ name, doors }: MemberOptions): string {
 }
 
 /**
- * Aborts with what asked for the end: every signal that would end us without a word, but for the one by which Node.js
- * opens its debugger. Who asks again is not made to wait.
+ * Returns a signal that aborts, with the cause as its reason, when the process is asked to stop. It
+ * handles every signal that would otherwise terminate the process silently, except SIGUSR1, which
+ * starts the Node.js debugger. A second signal exits immediately.
  */
 function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
   const controller = new AbortController();
@@ -176,7 +196,8 @@ function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
     process.stdin.once(event, () => controller.abort('the parent is gone'));
   }
   process.stdin.resume();
-  // Waiting for the parent's end keeps nobody: a member that fails to start ends by itself. A file is at its end already.
+  // Unreference stdin so that watching the parent does not keep a member alive after it failed to
+  // start. If stdin is a file, it reaches EOF without this.
   if (process.stdin instanceof Socket) process.stdin.unref();
   return controller.signal;
 }

@@ -1,6 +1,6 @@
 /**
- * What a member that could not start says: what is in its way, and the flag or the act that helps. A
- * failure it does not know is passed on as it is.
+ * Converts member startup errors to CLI failures that name the cause and the flag or action that
+ * fixes it. Unknown errors are passed through unchanged.
  */
 
 import { accessSync, constants, statSync } from 'node:fs';
@@ -13,7 +13,10 @@ import type { MemberOptions } from './config/settings.js';
 
 type Places = Pick<MemberOptions, 'doors' | 'dataDir'>;
 
-/** As Node.js says it: what listens is wrapped in various ways on its way here. */
+/**
+ * Matches the text of a Node.js listen or bind error. The text is used because the error arrives
+ * wrapped in various ways.
+ */
 const LISTENING = /\b(?:listen|bind) E[A-Z]+/;
 
 export function startFailure(error: unknown, places: Places): unknown {
@@ -58,7 +61,8 @@ export function startFailure(error: unknown, places: Places): unknown {
         message,
         `if ${places.dataDir} is not its directory, name that with --data-dir`,
       );
-    // Said to a newcomer by the cluster, with what helps.
+    // The cluster returns these errors to a joining member, and their messages already include a
+    // hint.
     case 'ID_IN_USE':
     case 'DENIED':
     case 'OVERLOADED':
@@ -72,14 +76,14 @@ function failure(message: string, hint: string): Exit {
   return new Failure(message, hint);
 }
 
-/** Supervisors are to leave it at that. */
+/** Creates a failure whose exit code tells supervisors not to restart the member. */
 function barred(message: string, hint: string): Exit {
   return new Exit(EXIT.barred, message, hint);
 }
 
 function codeOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
-  // LevelDB passes on the words of the system, without its code.
+  // LevelDB errors contain the OS error text but not the error code.
   if (error.message.includes('No space left on device')) return 'ENOSPC';
   if (error.message.includes('Read-only file system')) return 'EROFS';
   return isRollcallError(error) ? error.code : (error as NodeJS.ErrnoException).code;
@@ -112,7 +116,7 @@ function listenFailure(text: string, places: Places): Exit {
 
 const NAME_ANOTHER = 'name a folder with --data-dir that this user may write to';
 
-/** Makes the folder when it is not there. Resolves with its whole path. */
+/** Creates the data directory if it does not exist, and resolves with its absolute path. */
 export async function openDataDir(path: string): Promise<string> {
   const folder = resolve(path);
   const failure = failureAt(folder) ?? (await makingFailure(folder));
@@ -131,7 +135,7 @@ async function makingFailure(folder: string): Promise<Exit | undefined> {
   }
 }
 
-/** What stands in the way; undefined when nothing does. */
+/** Returns the reason why the path cannot be used as a data directory, or undefined if it can. */
 export function dataDirProblem(path: string): string | undefined {
   return failureAt(path)?.message;
 }
@@ -151,7 +155,9 @@ function failureAt(path: string): Exit | undefined {
   }
 }
 
-/** Another folder on the same disk helps against neither. */
+/**
+ * Error codes that affect the whole disk, so that choosing another directory on it does not help.
+ */
 const FAULTS_OF_DISKS: ReadonlySet<string> = new Set(['EROFS', 'ENOSPC']);
 
 function because(code: string, text: string): Exit {
@@ -159,7 +165,10 @@ function because(code: string, text: string): Exit {
   return new Failure(text, cause?.hint ?? NAME_ANOTHER);
 }
 
-/** undefined: nothing is there, or what is above is no folder, which the next step up tells. */
+/**
+ * Returns whether the path is a directory. Returns undefined if the path does not exist or a parent
+ * is not a directory; the caller then checks the parent.
+ */
 function folderAt(path: string): boolean | undefined {
   try {
     return statSync(path).isDirectory();
@@ -168,7 +177,10 @@ function folderAt(path: string): boolean | undefined {
   }
 }
 
-/** The code that the system gives. */
+/**
+ * Returns the OS error code if this user cannot write to the directory, or undefined if it is
+ * writable.
+ */
 function writingProblem(path: string): string | undefined {
   try {
     accessSync(path, constants.W_OK | constants.X_OK);

@@ -1,4 +1,8 @@
-/** What people do to a rollout, each one write, whoever leads it. What cannot be done throws an Exit that says why. */
+/**
+ * Operator actions on a rollout (start, pause, resume, roll back), and the controller that drives
+ * it. Each action is a single write and works regardless of which process drives the rollout. An
+ * impossible action throws an `Exit` with the reason.
+ */
 
 import { isOver, nextOf, returned, rolloutFields, rolloutOf } from '../../catalog/rollout.js';
 import { initialBaseline } from '../../catalog/rollout-baseline.js';
@@ -36,7 +40,10 @@ interface Plan {
   readonly requiresVerify?: boolean;
 }
 
-/** One of the same version that is under way goes on as it is. */
+/**
+ * Starts a rollout. If a rollout of the same version is already in progress, it continues
+ * unchanged.
+ */
 export async function begin(client: Client, service: string, plan: Plan): Promise<void> {
   const served = await readServed(client, service);
   const { version, steps, everyMs, limits = DEFAULT_LIMITS, requiresVerify = false } = plan;
@@ -60,7 +67,7 @@ export async function begin(client: Client, service: string, plan: Plan): Promis
 async function readBaseline(client: Client, served: Served, version: string): Promise<Baseline> {
   const { services, reports } = await client.calls(served.service);
   const split = splitOf(served.settings);
-  // Under the split of an earlier version, both sides are old versions now.
+  // If the current split is for an earlier version, both of its sides count as old versions now.
   const isSame = split !== undefined && nameOf(split) === version;
   const before = reports.map((report) => ({
     identityHash: report.identityHash,
@@ -76,7 +83,10 @@ function checkSame(service: string, { split }: Rollout, version: string): void {
   throw new Failure(message, hint);
 }
 
-/** A version that comes again after it was taken back has others for its first users. */
+/**
+ * Returns the split for the first step of a rollout. A version that is retried after a rollback
+ * gets a new seed, so that different users receive it first.
+ */
 function firstOf(served: Served, before: Split | undefined, { version, steps }: Plan): Split {
   const split = shareOf(version, steps[0]!)(served, before)!;
   checkServed(served, split);
@@ -87,7 +97,11 @@ function firstOf(served: Served, before: Split | undefined, { version, steps }: 
   throw new Failure(message, `begin with a step of ${before.weight} or more`);
 }
 
-/** Without them all users have the version whatever its share, and old servers that come later would get most of them. */
+/**
+ * Throws unless an instance of another version is healthy. Without one, all users get the new
+ * version regardless of its weight, and old instances that register later would take most of the
+ * traffic.
+ */
 function checkOthers({ service, instances }: Served, split: Split): void {
   if (instances.some((each) => isHealthy(each) && !isOfNew(each, split))) return;
   const message = `all users of ${service} have ${nameOf(split)} already: no server of another version is UP`;
@@ -99,7 +113,7 @@ function checkOthers({ service, instances }: Served, split: Split): void {
 
 type Change = (rollout: Rollout) => Rollout;
 
-/** Gives what it is then. */
+/** Applies an update to the service's rollout and returns the updated rollout. */
 export async function alter(
   client: Client,
   service: string,
@@ -146,13 +160,16 @@ interface Conductor {
   readonly client: Client;
   readonly time: Time;
   readonly service: string;
-  /** Each time that it stands elsewhere, and at first. */
+  /** Called with the initial state of the rollout, and whenever its step or state changes. */
   say(rollout: Rollout): void;
-  /** Must be set exactly if the rollout requires verification. */
+  /** The verification function. It must be set if and only if the rollout requires verification. */
   readonly verify?: Verify | undefined;
 }
 
-/** Undefined: the split was set by hand meanwhile. */
+/**
+ * The final state of a rollout. `rollout` is undefined if an operator set the split manually in the
+ * meantime.
+ */
 type End = { readonly rollout: Rollout | undefined };
 
 const LOOK_MS = 1_000;
@@ -161,9 +178,11 @@ const RELEASE_MS_MAX = 2_000;
 export const rolloutLock = (service: string): string => `/locks/rollout-${service}`;
 
 /**
- * Takes a rollout to its end: looks every second how the new version fares, and writes what follows. Of several that do so one works and
- * the others wait, and go on from where it stands. Invariant: what is written follows from the settings that it takes the place of.
- * Rejects when the signal aborts.
+ * Drives a rollout to completion. Once per second, it evaluates the call stats of the new version
+ * and writes the next state. If several processes drive the same rollout, one holds the lock and
+ * works, and the others wait to take over from the stored state. Rejects when the signal aborts.
+ *
+ * Invariant: each write is derived from the exact settings version that it replaces.
  */
 export async function conduct(host: Conductor, signal: AbortSignal): Promise<Rollout | undefined> {
   const { client, time, service } = host;
@@ -191,7 +210,10 @@ export async function conduct(host: Conductor, signal: AbortSignal): Promise<Rol
   }
 }
 
-/** A member that is away, or somebody who has just changed the settings: the next look finds out. */
+/**
+ * Ignores errors that the next poll recovers from, such as an unreachable member or a concurrent
+ * change to the settings. Rethrows all others.
+ */
 function passOver(error: unknown): undefined {
   if (!isRollcallError(error) || !(error.retryable || error.code === 'BAD_VERSION')) throw error;
 }
@@ -223,7 +245,8 @@ async function look(
   checkVerifyFlag(service, rollout, verifier !== undefined);
   const name = `${stageOf(rollout.split)} ${rollout.state}`;
   if (stage.name !== name) {
-    // Another machine may have begun this step: its clock is believed for no more than the step takes.
+    // Another machine may have started this step, and its clock may be skewed. Clamp the elapsed
+    // time to the duration of one step.
     const agoMs = Math.min(Math.max(0, time.wallMs() - rollout.since), rollout.everyMs);
     Object.assign(stage, { name, sinceMs: time.nowMs() - agoMs });
     host.say(rollout);
@@ -238,7 +261,8 @@ async function look(
     verification: verifier?.resultFor(rollout.split),
   });
   if (next === undefined) return undefined;
-  // A version without instances must not advance: the first to return would get its whole share.
+  // A version without instances must not advance, because the first instance to come back would
+  // receive the version's entire share of the traffic.
   if (next.state !== 'returned' && (await instances()).length === 0) return undefined;
   const { policy, minimumHealthy, fields, version } = settings;
   const after = { policy, minimumHealthy, fields: { ...fields, ...rolloutFields(next) } };

@@ -11,7 +11,7 @@ import type { Split } from '../../model/split.js';
 import { EXIT, Failure } from '../errors.js';
 import { nameOf } from '../settings.js';
 
-/** Verifies one step, given the new version's instances. Never rejects. */
+/** Verifies one rollout step, given the instances of the new version. Never rejects. */
 export type Verify = (
   split: Split,
   instances: readonly Instance[],
@@ -37,7 +37,7 @@ export function verifyWith(service: string, command: string, timeoutMs: number):
   };
 }
 
-/** Throws unless `--verify` is given exactly if the rollout was started with it. */
+/** Throws unless the presence of `--verify` matches how the rollout was started. */
 export function checkVerifyFlag(service: string, rollout: Rollout, isGiven: boolean): void {
   if (rollout.requiresVerify === isGiven) return;
   const subject = `the rollout of ${nameOf(rollout.split)} for ${service}`;
@@ -60,8 +60,9 @@ interface Run {
 }
 
 /**
- * Verifies each step once, in the background, for one term as the rollout's leader. A run that is
- * interrupted has no result, so a signal or a lost lock never causes a rollback.
+ * Runs the verification of each rollout step once, in the background, while this process holds the
+ * rollout lock. An interrupted run has no result, so a signal or a lost lock never causes a
+ * rollback.
  */
 export class StepVerifier {
   readonly #verify: Verify;
@@ -73,7 +74,10 @@ export class StepVerifier {
     this.#term = term;
   }
 
-  /** Starts the run for this step, unless it has started or the new version has no instance. */
+  /**
+   * Starts verifying this step, unless its verification has already started or the new version has
+   * no instances.
+   */
   async start(split: Split, readInstances: () => Promise<readonly Instance[]>): Promise<void> {
     const stage = stageOf(split);
     if (this.#run?.stage === stage) return;

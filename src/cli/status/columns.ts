@@ -1,4 +1,4 @@
-/** Columns and words about the members that several commands show alike: `status`, what it watches, and `members`. */
+/** Table columns and formatting for members, shared by `status`, `status --watch` and `members`. */
 import type { ServiceSummary } from '../../client/index.js';
 import {
   describeBehind,
@@ -11,7 +11,10 @@ import { describeServiceHealth } from '../../format/service-health.js';
 import { count, describeDuration, describeSize } from '../../format/units.js';
 import { type Column, paint, paintRole } from '../output.js';
 
-/** Narrow: with any IPv4 address it fits a terminal of 80 columns. `all`: who is shown. */
+/**
+ * Returns the basic member columns, which fit an 80-column terminal with any IPv4 address.
+ * `members` are all rows of the table.
+ */
 export const columnsOf = (all: readonly MemberView[]): readonly Column<MemberView>[] => [
   { title: 'NAME', value: ({ member }) => member.name },
   { title: 'ADDRESS', value: ({ member }) => member.address },
@@ -24,7 +27,10 @@ export const columnsOf = (all: readonly MemberView[]): readonly Column<MemberVie
   },
 ];
 
-/** Whoever reads it may be the one that is cut off. */
+/**
+ * Shows whether the CLI can reach each member. The CLI's own machine may be the one that is
+ * partitioned.
+ */
 export const FROM_HERE: Column<MemberView> = {
   title: 'FROM HERE',
   value: ({ fromHere }) => fromHere,
@@ -60,10 +66,13 @@ function paintStanding(text: string, row: MemberView): string {
   return paintRole(text, hasLeader ? row.member.role : describeRole(row));
 }
 
-/** The worst few; `rollcall services` lists all. */
+/**
+ * Maximum number of unhealthy services to display, worst first. `rollcall services` lists all of
+ * them.
+ */
 const UNHEALTHY_SHOWN_MAX = 5;
 
-/** Returns one line for each service. */
+/** Returns one line for each unhealthy service. */
 export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
   const shown = unhealthy
     .slice(0, UNHEALTHY_SHOWN_MAX)

@@ -1,4 +1,7 @@
-/** `rollcall status --watch`: the cluster as it is, drawn again and again. Without a terminal one picture, as plain lines. */
+/**
+ * Implements `rollcall status --watch`, a live view of the cluster that is redrawn periodically.
+ * Without a terminal, it prints one snapshot as plain lines.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type * as api from '../../client/index.js';
 import { describeEvent, kindOf, type PastEvent } from '../../format/cluster-events.js';
@@ -14,11 +17,14 @@ import { endingSignals, onSignals } from '../exec/signals.js';
 import { type Column, pad, printable, printLine, renderTable } from '../output.js';
 import { columnsOf, describeUnhealthy, USE_COLUMNS } from './columns.js';
 
-/** Rates without a terminal are of this long at most. */
+/** Maximum time between the two samples that rates are computed from when there is no terminal. */
 const INTERVAL_MS = 2_000;
 const EVENTS_SINCE_MS = 15 * 60_000;
 
-/** Draws the cluster until somebody ends it; without a terminal once, as plain lines. */
+/**
+ * Redraws the cluster status until the user quits. Without a terminal, prints it once as plain
+ * lines.
+ */
 export async function watchStatus(client: api.Client, intervalMs: number): Promise<void> {
   if (process.stdout.isTTY) return follow(client, intervalMs);
   const first = await look(client);
@@ -30,7 +36,7 @@ async function follow(client: api.Client, intervalMs: number): Promise<void> {
   const { stdout, stdin } = process;
   const screen = new Screen(stdout, stdin);
   const { ended: signal } = screen;
-  // Members that do not answer would hold up the end.
+  // Close the client on quit, so that pending calls to unresponsive members do not delay the exit.
   signal.addEventListener('abort', () => void client.close(), { once: true });
   try {
     for (let before: TopFacts | undefined; !signal.aborted; ) {
@@ -48,12 +54,17 @@ async function follow(client: api.Client, intervalMs: number): Promise<void> {
   }
 }
 
-/** Where no terminal bounds them. */
+/** Maximum number of events to display when there is no terminal height to limit them. */
 const EVENTS_MAX = 20;
-/** Titles, empty lines and what stands in one line. */
+/**
+ * Number of screen lines used by the headline, the table header, the summary lines and blank lines.
+ */
 const FRAME_LINES = 7;
 
-/** `before`: what rates are worked out against; undefined: they are not known yet. `height`: of the terminal, in lines. */
+/**
+ * Renders the status screen as lines. Rates are computed against `previous`, and are blank if it is
+ * undefined. `height` is the terminal height in lines.
+ */
 export function pictureOf(
   facts: TopFacts,
   before: TopFacts | undefined,
@@ -97,7 +108,10 @@ function headline({ standing, members }: TopFacts): string {
 }
 
 function workColumns(before: TopFacts | undefined): readonly Column<MemberView>[] {
-  /** Per second since the last picture. One that was started anew counts from nothing. */
+  /**
+   * Returns a counter's rate per second since the previous snapshot, or undefined if the member
+   * restarted and its counters were reset.
+   */
   const rate = ({ member, view }: MemberView, read: (view: api.MemberStatusView) => number) => {
     const then = before?.members.find((row) => row.member.name === member.name)?.view;
     if (view === undefined || then === undefined || view.uptimeMs <= then.uptimeMs)
@@ -120,13 +134,19 @@ function eventLine(event: PastEvent, now: number): string {
   );
 }
 
-/** Another page, without a cursor, on which long lines are cut and not wrapped. */
+/**
+ * Escape sequence that switches to the alternate screen, hides the cursor and disables line
+ * wrapping.
+ */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
 const HOME = '\x1b[H';
 const CLEAR_LINE = '\x1b[K';
 const CLEAR_REST = '\x1b[J';
-/** With Ctrl-C and Ctrl-D: in raw mode the terminal sends no signals. */
+/**
+ * Keys that quit the live view. Ctrl-C and Ctrl-D are included because a terminal in raw mode sends
+ * no signals.
+ */
 const ENDS = ['q', 'Q', '\x03', '\x04'];
 
 export class Screen {
@@ -140,7 +160,8 @@ export class Screen {
     this.#out = out;
     this.#keys = keys;
     out.write(ENTER);
-    // However this process ends, its terminal must show a cursor again. A signal that nobody handles ends it without 'exit'.
+    // Restore the terminal's cursor however the process exits. Signals need their own handlers,
+    // because an unhandled signal terminates the process without an 'exit' event.
     process.once('exit', this.#restore);
     this.#ignoreSignals = onSignals(endingSignals(), () => this.#ended.abort());
     if (!keys.isTTY) return;
@@ -148,13 +169,13 @@ export class Screen {
     keys.on('data', this.#press);
   }
 
-  /** Aborts when somebody presses q, or a signal asks this process to end. */
+  /** Aborts when the user presses q, or when the process receives a termination signal. */
   get ended(): AbortSignal {
     return this.#ended.signal;
   }
 
   draw(lines: readonly string[]): void {
-    // Some terminals do not say how large they are.
+    // Some terminals report a height of 0, meaning unknown.
     const shown = lines.slice(0, this.#out.rows || undefined);
     const text = shown.map((line) => `${line}${CLEAR_LINE}`).join('\r\n');
     this.#out.write(`${HOME}${text}${CLEAR_REST}`);
@@ -175,23 +196,33 @@ export class Screen {
   };
 }
 
-/** Members look at every instance for it: with a large roll not for each picture. */
+/**
+ * How long the list of unhealthy services is reused. Members scan every instance to compute it,
+ * which is too expensive on each refresh for a large catalog.
+ */
 const UNHEALTHY_AGE_MS = 10_000;
 
 type Counts = Readonly<Record<api.CallerState, number>>;
 
 export interface TopFacts extends Picture {
-  /** undefined: nobody could say. */
+  /** The unhealthy services, or undefined if they could not be fetched. */
   readonly unhealthy: readonly api.ServiceSummary[] | undefined;
-  /** When that was asked; here and below milliseconds since 1970. */
+  /**
+   * Time at which `unhealthy` was fetched. This and `now` are in milliseconds since the Unix epoch.
+   */
   readonly unhealthyAt: number;
-  /** undefined: not every member that answers has told its own. */
+  /**
+   * Number of callers by state, or undefined if any reachable member failed to report its counts.
+   */
   readonly callers: Counts | undefined;
   readonly events: readonly PastEvent[];
   readonly now: number;
 }
 
-/** `before`: the last picture, when there was one. */
+/**
+ * Fetches the data for one refresh of the status screen. `previous` is the last snapshot, if there
+ * is one.
+ */
 async function look(client: api.Client, before?: TopFacts): Promise<TopFacts> {
   const { standing, members } = await readPicture(client);
   const alive = members.filter((row) => !isAbsent(row));

@@ -1,6 +1,7 @@
 /**
- * The data of nodes: how it is given on the command line (text, `-` for standard input, `@FILE`), and how
- * it is shown. What is no text is never passed off as text, and a terminal never gets control characters.
+ * Reads node data from a command-line argument (literal text, `-` for standard input, or `@FILE`)
+ * and formats it for display. Binary data is never displayed as text, and control characters never
+ * reach the terminal.
  */
 import { createReadStream } from 'node:fs';
 import { describeSize } from '../../format/units.js';
@@ -11,7 +12,10 @@ import { printable } from '../output.js';
 
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Nothing given is no data. */
+/**
+ * Returns the node data that a command-line argument specifies. A missing argument means empty
+ * data.
+ */
 export async function readPayload(argument: string | undefined): Promise<Uint8Array> {
   if (argument === undefined) return new Uint8Array(0);
   if (argument === '-') return readAll(process.stdin, 'standard input');
@@ -46,7 +50,7 @@ async function readAll(stream: AsyncIterable<Buffer>, name: string): Promise<Uin
 
 type Payload = Pick<TreeNode, 'data' | 'isNull'>;
 
-/** undefined: it is no text. */
+/** Decodes the data as UTF-8. Returns undefined if it is not valid UTF-8. */
 export function textOf(data: Uint8Array): string | undefined {
   try {
     return DECODER.decode(data);
@@ -56,11 +60,11 @@ export function textOf(data: Uint8Array): string | undefined {
 }
 
 export type PayloadRow =
-  /** Null, which ZooKeeper's clients tell from empty: `isNull`. */
+  /** `isNull` marks null data, which ZooKeeper clients distinguish from empty data. */
   | { readonly data: string; readonly encoding: 'utf8'; readonly isNull?: true }
   | { readonly data: string; readonly encoding: 'base64' };
 
-/** For JSON. */
+/** Converts node data for JSON output: as text if it is valid UTF-8, otherwise as base64. */
 export function payloadRow({ data, isNull }: Payload): PayloadRow {
   if (isNull) return { data: '', encoding: 'utf8', isNull: true };
   const text = textOf(data);
@@ -71,7 +75,7 @@ export function payloadRow({ data, isNull }: Payload): PayloadRow {
 
 const SHOWN_LENGTH_MAX = 60;
 
-/** One line of it, for a list of events. */
+/** Returns a one-line preview of node data, for event listings. */
 export function describePayload({ data, isNull }: Payload): string {
   if (isNull) return 'null';
   if (data.length === 0) return 'empty';
@@ -82,7 +86,10 @@ export function describePayload({ data, isNull }: Payload): string {
   return line.length > SHOWN_LENGTH_MAX ? `${describeSize(data.length)}, ${shown}…` : shown;
 }
 
-/** For a terminal: lines stay lines, everything else that is no character is made visible. */
+/**
+ * Formats node data for a terminal. Keeps newlines and tabs, and escapes all other non-printable
+ * characters. Returns undefined for binary data.
+ */
 export function terminalText(data: Uint8Array): string | undefined {
   return textOf(data)
     ?.split('\n')

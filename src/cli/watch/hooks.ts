@@ -1,8 +1,10 @@
 /**
- * What a watch does by itself: runs a command, posts to a webhook. Each follows the service at its own pace,
- * one change at a time and in order; a failure is told and never ends the watch. What is said goes to stderr:
- * stdout is the command's. Bounds: the command holds one change (the latest) besides its own, or with `each`
- * what the watch buffers; past that the watch itself starts again with a marked snapshot.
+ * Hooks of `rollcall watch`: running a command and posting to a webhook. Each hook watches the
+ * service at its own pace and handles changes one at a time, in order. A failure is reported on
+ * stderr and never stops the watch; stdout belongs to the command.
+ *
+ * Memory is bounded. While the command runs, only the latest change is buffered. With `each`, the
+ * watch's own buffer is the limit, and on overflow the watch restarts with a resync snapshot.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,15 +29,18 @@ import { mergeByRevision, type SplitChange, splitChangesOf } from './splits.js';
 
 export interface Hooks {
   readonly command?: HookCommand | undefined;
-  /** Run it for every change, not for the latest state. */
+  /** Whether to run the command for every change, instead of only for the latest state. */
   readonly each: boolean;
   readonly debounceMs: number;
-  /** Of one run of the command. */
+  /** Timeout for a single run of the command. */
   readonly timeoutMs: number;
   readonly webhook?: string | undefined;
 }
 
-/** Ends when `signal` aborts, after what is under way. */
+/**
+ * Runs the configured hooks for a service. Returns after `signal` aborts and the hooks in progress
+ * have finished.
+ */
 export async function runHooks(
   client: Client,
   { service, hooks }: { readonly service: string; readonly hooks: Hooks },
@@ -54,7 +59,7 @@ export async function runHooks(
   await Promise.all(running);
 }
 
-/** A change of the instances or of the split, with both as they are after it. */
+/** A change to a service's instances or split, together with the resulting instances and split. */
 interface RoutedChange extends Omit<Change, 'event'> {
   readonly event: Change['event'] | SplitChange['event'];
   readonly split?: Split | undefined;
@@ -62,7 +67,10 @@ interface RoutedChange extends Omit<Change, 'event'> {
 
 type Changes = AsyncIterable<RoutedChange>;
 
-/** Like `changesOf`, and also yields each change of the split that changes the URLs to call. */
+/**
+ * Like `watchInstanceChanges`, but also yields each change of the split that changes the URLs to
+ * call.
+ */
 async function* routedChangesOf(client: Client, service: string, signal: AbortSignal): Changes {
   const splits = splitChangesOf(client, service, signal);
   const first = await splits.next();
@@ -95,7 +103,8 @@ async function* latestNotices(
 ): AsyncGenerator<Notice> {
   const isWhole = ({ event }: RoutedChange): boolean => event.more !== true;
   for await (const { value, isMerged } of latestOf([changes], debounceMs, isWhole)) {
-    // A list that is whole by itself says more than that there were several changes.
+    // Report a snapshot as a snapshot even if changes were merged into it, because that is more
+    // informative than a generic `changes` event.
     const isOne = !isMerged || value.event.type === 'snapshot';
     yield isOne ? noticeOf(service, value) : mergedNotice(service, value);
   }
@@ -138,19 +147,26 @@ async function postAll(
 }
 
 /**
- * Changes for one who is slower than they come: whenever it asks, it gets the latest state. One change is held, however
- * many come. A state that others complete at once is not shown.
+ * A coalesced update for a consumer that is slower than its source. Only the latest value is
+ * buffered, however many arrive. An intermediate state, which further events complete immediately,
+ * is never delivered.
  */
 export interface Latest<T> {
   readonly value: T;
-  /** Others came before it that were not taken. */
+  /** Whether earlier values were overwritten before the consumer took them. */
   readonly isMerged: boolean;
 }
 
-/** Changes that never pause are passed on all the same, after this many times the pause. */
+/**
+ * Maximum number of debounce intervals to wait. After that, the latest value is delivered even if
+ * changes keep arriving.
+ */
 const DEBOUNCE_TURNS_MAX = 10;
 
-/** Of all sources. The first one comes at once; of the others each waits until none came for `debounceMs`. */
+/**
+ * Yields the latest value from any of the sources. The first value is yielded immediately; each
+ * later one waits until no value has arrived for `debounceMs`.
+ */
 export async function* latestOf<T>(
   sources: readonly AsyncIterable<T>[],
   debounceMs: number,
@@ -158,7 +174,8 @@ export async function* latestOf<T>(
 ): AsyncGenerator<Latest<T>, void, undefined> {
   const slot = new Slot(isWhole);
   const filling = slot.fill(sources);
-  // Awaited at the end; until then its failure only ends the loop.
+  // This promise is awaited after the loop. Until then, suppress the unhandled rejection; a failure
+  // only ends the loop.
   filling.catch(() => {});
   for (let isFirst = true; await slot.untilFilled(); isFirst = false) {
     if (debounceMs > 0 && !isFirst) await slot.untilQuiet(debounceMs);
@@ -178,7 +195,7 @@ class Slot<T> {
     this.#isWhole = isWhole;
   }
 
-  /** Until all are over, or one has failed. */
+  /** Stores values from the sources until all of them have ended or one has failed. */
   async fill(sources: readonly AsyncIterable<T>[]): Promise<void> {
     try {
       await Promise.all(sources.map((source) => this.#fillFrom(source)));
@@ -196,7 +213,9 @@ class Slot<T> {
     }
   }
 
-  /** False when nothing will come any more. */
+  /**
+   * Waits until a complete value is available. Returns false if the sources have ended without one.
+   */
   async untilFilled(): Promise<boolean> {
     while (!this.#isReady && !this.#isOver) {
       await new Promise<void>((resolve) => {
@@ -228,20 +247,23 @@ class Slot<T> {
 }
 
 /**
- * Tells an HTTP server of a change, and tries again when it could not be told: what failed once may go well
- * later, so a receiver can hear of a change twice and knows it by its headers. Never rejects, and never tries
- * for longer than a bound, because the changes behind it wait.
+ * Timeouts and retries for webhook delivery. Failed deliveries are retried, so a receiver may get a
+ * notification twice and can deduplicate it by the idempotency-key header. Delivery never rejects,
+ * and its total time is bounded because later changes wait behind it.
  */
 export interface WebhookTiming {
-  /** Of one try. */
+  /** Timeout for a single attempt. */
   readonly timeoutMs: number;
   readonly tries: number;
-  /** Before the second try; each further one waits twice as long, with jitter. */
+  /** Delay before the second attempt. The delay doubles for each further attempt, with jitter. */
   readonly pauseMs: number;
   readonly pauseMsMax: number;
 }
 
-/** A minute at most: a restart of the receiver is survived, one that is gone holds up the rest no longer. */
+/**
+ * Default webhook timing, about one minute in total. That covers a restart of the receiver, while a
+ * dead receiver delays later changes no longer than that.
+ */
 const WEBHOOK_TIMING: WebhookTiming = {
   timeoutMs: 5_000,
   tries: 8,
@@ -249,7 +271,7 @@ const WEBHOOK_TIMING: WebhookTiming = {
   pauseMsMax: 8_000,
 };
 
-/** undefined: it was taken. */
+/** Why a webhook delivery failed, or undefined if it succeeded. */
 type Undelivered = { readonly reason: string; readonly tries: number } | undefined;
 
 export async function postNotice(
@@ -268,7 +290,10 @@ export async function postNotice(
   }
 }
 
-/** `isFinal`: the same request would fail again. */
+/**
+ * Makes one POST to the webhook. Returns undefined on success, or the failure; `isFinal` means that
+ * a retry would fail too.
+ */
 async function post(url: string, notice: Notice, timeoutMs: number) {
   try {
     const response = await fetch(url, {
@@ -286,7 +311,10 @@ async function post(url: string, notice: Notice, timeoutMs: number) {
   }
 }
 
-/** Several changes may share a revision, and two clusters have the same ones; the key tells them apart. */
+/**
+ * Builds the webhook request headers. The idempotency key includes the event and the cluster epoch,
+ * because several changes can share a revision and two clusters can use the same revisions.
+ */
 function headersOf({
   type,
   service,
@@ -311,29 +339,34 @@ function describeProblem(error: unknown, timeoutMs: number): string {
   return cause?.code ?? String(error);
 }
 
-/** What it needs of a client. */
+/** The subset of the client that is needed to watch a service's instances. */
 export type Roll = Pick<Client, 'watchInstances' | 'instances'>;
 
 type Movement = InstanceEvent & { readonly type: 'snapshot' | 'join' | 'change' | 'leave' };
 
 export interface Change {
   readonly event: Movement;
-  /** Whose its revision is. */
+  /** The cluster epoch that the event's revision belongs to. */
   readonly clusterEpoch?: string | undefined;
-  /** After it, in the order of joining. */
+  /** The instances after the change, in registration order. */
   readonly instances: readonly Instance[];
 }
 
-/** Below all revisions: an untouched cluster is at 0. */
+/** Sentinel below all revisions. It is -1 because a new cluster is at revision 0. */
 const NOTHING_KNOWN = -1;
 const CONFIRM_RETRY_MS = 1_000;
-/** Servers that live register with a cluster that took the place of theirs; an empty list waits for them. */
+/**
+ * How long to wait before confirming an empty instance list after the cluster epoch changed, so
+ * that live servers can register with the new cluster.
+ */
 const REGISTER_AGAIN_MS = 3_000;
 
 /**
- * The list first, then every change; after a gap the list again, marked. Ends when `signal` aborts. Invariant: a list is empty only when
- * its last instance left in the log, or when a linearizable read has confirmed it: neither a lost connection nor a member that lags ever
- * empties it.
+ * Yields a service's instance list, then every change to it. After missed events, yields the list
+ * again as a resync snapshot. Ends when `signal` aborts.
+ *
+ * Invariant: the list is empty only if the log recorded the departure of its last instance, or a
+ * linearizable read confirmed it. A lost connection or a lagging member never empties the list.
  */
 export async function* changesOf(
   client: Roll,
@@ -346,13 +379,13 @@ export async function* changesOf(
   for await (const event of client.watchInstances(service, { signal })) {
     if (!isMovement(event)) continue;
     const isElsewhere = event.type === 'snapshot' && event.clusterEpoch !== clusterEpoch;
-    // Of revisions of another history nothing is known.
+    // Revisions from different cluster epochs are not comparable, so reset the confirmed revision.
     if (isElsewhere) known = NOTHING_KNOWN;
     if (event.revision <= known) continue;
     const afterMs = isElsewhere && event.resync ? REGISTER_AGAIN_MS : 0;
     const sure = await confirmed(client, { service, event, afterMs }, signal);
     if (sure === undefined) return;
-    // What a later read has shown already is not shown again.
+    // The confirming read may be ahead of the watch. Skip the watch events that it already covers.
     if (sure !== event) known = sure.revision;
     if (sure.type === 'snapshot') clusterEpoch = sure.clusterEpoch;
     list = after(list, sure);
@@ -360,7 +393,10 @@ export async function* changesOf(
   }
 }
 
-/** Differences that were worked out after a gap are left to the list that follows them. */
+/**
+ * Returns whether an event updates the instance list. Synthetic changes computed during a resync
+ * are skipped, because the snapshot that follows covers them.
+ */
 function isMovement(event: InstanceEvent): event is Movement {
   if (event.type === 'stale' || event.type === 'live') return false;
   return event.type === 'snapshot' || !event.resync;
@@ -372,7 +408,10 @@ interface Doubted {
   readonly afterMs: number;
 }
 
-/** An empty list is believed once a linearizable read says the same or better. undefined: given up. */
+/**
+ * Confirms an empty snapshot with a linearizable read, and returns the result of that read. Other
+ * events are returned unchanged. Returns undefined if the signal aborts first.
+ */
 async function confirmed(
   client: Roll,
   { service, event, afterMs }: Doubted,
@@ -406,24 +445,31 @@ function after(list: RollList, event: Movement): RollList {
 }
 
 /**
- * A change as commands and webhooks are told of it: JSON, and environment variables. Fields may be added but never
- * renamed or removed. What others wrote (addresses, tags) reaches a shell only as data.
+ * The notification that hook commands and webhooks receive for a change, as JSON and environment
+ * variables. Fields may be added, but never renamed or removed. Untrusted values such as addresses
+ * and tags reach a shell only as data.
  */
 export interface Notice {
-  /** `changes`: several at once, of which the list is the outcome. */
+  /**
+   * The event type. `changes` means that several changes were merged, and `instances` is their
+   * result.
+   */
   readonly type: RoutedChange['event']['type'] | 'changes';
   readonly time: string;
   readonly revision: number;
   readonly service: string;
-  /** Whose the revision is: of two histories they are never to be compared. */
+  /**
+   * The cluster epoch that the revision belongs to. Revisions from different epochs must not be
+   * compared.
+   */
   readonly clusterEpoch?: string;
-  /** Present after a gap in which changes may have been missed. */
+  /** Set on a resync, when changes may have been missed. */
   readonly resync?: true;
   readonly instance?: InstanceRow;
   readonly reason?: string;
-  /** After it, in the order of joining, whatever their state. */
+  /** All instances after the change, in registration order, regardless of their state. */
   readonly instances: readonly InstanceRow[];
-  /** The URLs that receive traffic after it. */
+  /** The URLs that receive traffic after the change. */
   readonly urls: readonly string[];
 }
 
@@ -444,20 +490,23 @@ export function noticeOf(service: string, change: RoutedChange): Notice {
   };
 }
 
-/** Of several changes only the outcome counts. */
+/** Builds the notification for several merged changes, which contains only the final state. */
 export function mergedNotice(service: string, latest: RoutedChange): Notice {
   const { time, revision, clusterEpoch, instances, urls } = noticeOf(service, latest);
   const whose = clusterEpoch === undefined ? {} : { clusterEpoch };
   return { type: 'changes', time, revision, service, ...whose, instances, urls };
 }
 
-/** "join web/blue, rev 118". */
+/** Formats a notification for error messages, for example "join web/blue, rev 118". */
 export function describeNotice({ type, service, instance, revision }: Notice): string {
   const who = instance === undefined ? service : `${service}/${instance.id}`;
   return `${type} ${who}, rev ${revision}`;
 }
 
-/** Lists that are too long for a variable are left out: standard input has them. */
+/**
+ * Returns the environment variables for a hook command. Lists that are too long for a variable are
+ * omitted; the command can read them from standard input.
+ */
 export function noticeVariables(notice: Notice): Record<string, string | undefined> {
   return {
     ROLLCALL_EVENT: notice.type,
@@ -475,8 +524,9 @@ function unlessTooLong(text: string): string | undefined {
 }
 
 /**
- * The URLs of the endpoints, for a reader that takes no weights. Workers that share a port count
- * once. A URL that a shell would split is left out: no client could use it either.
+ * Returns the endpoint URLs for a consumer that does not support weights. Workers that share a port
+ * appear once. A URL with whitespace or control characters is omitted, because a shell would split
+ * it and no client could use it.
  */
 export function urlsOf(instances: readonly Instance[], split?: Split): string[] {
   const usable = instances.filter(({ url }) => !/[\s\p{Cc}]/u.test(url));
@@ -484,10 +534,16 @@ export function urlsOf(instances: readonly Instance[], split?: Split): string[] 
   return [...new Set(endpoints.map(({ url }) => url))];
 }
 
-/** The words of a command line, run as they are. A text goes through the shell. */
+/**
+ * A hook command: either an argument vector that is executed directly, or a string that runs in the
+ * shell.
+ */
 type HookCommand = readonly string[] | string;
 
-/** What it is told: besides our own variables, and all of its standard input. */
+/**
+ * Input for a hook command: `variables` are added to this process's environment, and `text` is its
+ * entire standard input.
+ */
 interface HookInput {
   readonly variables?: NodeJS.ProcessEnv;
   readonly text?: string;
@@ -495,14 +551,15 @@ interface HookInput {
   readonly signal?: AbortSignal;
 }
 
-/** As shells have it. */
+/** Exit code for a command that cannot be executed, following the shell convention. */
 const NOT_RUNNABLE = 126;
-/** From being asked to end until it is ended. */
+/** Grace period between SIGTERM and SIGKILL. */
 const LAST_WORDS_MS = 5_000;
 
 /**
- * In a group of its own: Ctrl-C lets it finish, and the end of its time, or ours, is the end of what it started, too. Resolves with its
- * exit code; 128 + the number of the signal that ended it; 124 when it was ended because it took too long.
+ * Runs a hook command in its own process group. Ctrl-C therefore lets it finish, while a timeout or
+ * the exit of this process also terminates its children. Resolves with the exit code, 128 plus the
+ * signal number if a signal killed it, or 124 on timeout.
  */
 export async function runHook(
   command: HookCommand,
@@ -514,7 +571,7 @@ export async function runHook(
   const ends = input.signal === undefined ? [run.ended] : [run.ended, aborted(input.signal)];
   const code = await within(systemTime, timeoutMs, Promise.race(ends));
   if (code !== undefined) return code;
-  // The changes behind one that hangs would never be acted on.
+  // Terminate the command, because a hung hook would block all later changes.
   run.signal('SIGTERM', true);
   const last = await within(systemTime, LAST_WORDS_MS, run.ended);
   if (last === undefined) run.signal('SIGKILL', true);
@@ -522,7 +579,10 @@ export async function runHook(
   return EXIT.timeout;
 }
 
-/** undefined: the system refuses it, as with more variables than it takes. */
+/**
+ * Spawns the hook command. Returns undefined if the OS rejects it, for example because the
+ * environment is too large.
+ */
 function started(
   command: HookCommand,
   { variables = {}, text = '' }: HookInput,
@@ -535,7 +595,7 @@ function started(
   }
 }
 
-/** "`./reload.sh` ended with 3". */
+/** Describes a failed hook command, for example "./reload.sh exited with code 3". */
 export function describeFailedHook(command: HookCommand, code: number, timeoutMs: number): string {
   const line = typeof command === 'string' ? command : command.join(' ');
   const late = `: it took longer than --exec-timeout, ${describeDuration(timeoutMs)}`;

@@ -1,4 +1,7 @@
-/** Follows the split of a service, which changes its endpoints without changing its instances. */
+/**
+ * Watches the traffic split of a service. A change to the split changes the service's endpoints
+ * without changing its instances.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { settingsOf } from '../../catalog/service-view.js';
 import { splitOf } from '../../catalog/split.js';
@@ -14,11 +17,11 @@ export interface SplitChange {
     readonly resync?: false;
     readonly more?: false;
   };
-  /** Undefined: the service has none. */
+  /** The service's split, or undefined if it has none. */
   readonly split: Split | undefined;
 }
 
-/** Yields the current split, then each different one. Ends when `signal` aborts. */
+/** Yields the current split, then every change to it. Ends when `signal` aborts. */
 export async function* splitChangesOf(
   client: Pick<Client, 'watch'>,
   service: string,
@@ -27,7 +30,8 @@ export async function* splitChangesOf(
   let last: SplitChange | undefined;
   for await (const event of client.watch(servicePath(service), { signal })) {
     if (event.type !== 'snapshot' && event.type !== 'change') continue;
-    // A deleted service has no instances either, so its last settings do no harm.
+    // If the service was deleted, using its last settings is harmless, because it has no instances
+    // either.
     const node = event.type === 'snapshot' ? event.nodes[0] : event.changes.at(-1)?.node;
     const split = splitOf(settingsOf(node));
     if (last !== undefined && isDeepStrictEqual(last.split, split)) continue;
@@ -49,7 +53,8 @@ export async function* mergeByRevision<T extends Revised>(
 ): AsyncGenerator<T, void, undefined> {
   const ready = new Map<AsyncIterator<T, void>, T>();
   let end: Promise<unknown> | undefined;
-  // Not `Promise.race`: each race would stay attached to the promise of a stream that is idle.
+  // Use a wake-up callback instead of `Promise.race`, because every race would leak a handler on
+  // the pending promise of an idle stream.
   let wake = (): void => {};
   const read = async (source: AsyncIterator<T, void>): Promise<void> => {
     const next = source.next();

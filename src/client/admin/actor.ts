@@ -1,17 +1,22 @@
-/** Who acts. Apart from the calls, so that the help of commands that need it loads no protobuf. */
+/**
+ * Determines the actor for audit log entries. Kept separate from the RPC code so that CLI help does
+ * not have to load protobuf.
+ */
 import { hostname, userInfo } from 'node:os';
 import type { AuditInfo } from '../types.js';
 
-/** What every act says for the audit. */
+/** The audit log fields that every operator action includes. */
 export interface Signed {
   readonly actor: string;
   readonly reason: string;
 }
 
-/** Looked up once, and only when it is needed. */
+/** Cached default actor name, computed on first use. */
 let known: string | undefined;
 
-/** Who acts, when nobody says: the user and the host of this process. */
+/**
+ * Returns the audit fields for a request. The actor defaults to the user and host of this process.
+ */
 export function byline({ actor, reason = '' }: AuditInfo): Signed {
   return { actor: actor ?? ownName(), reason };
 }
@@ -21,7 +26,7 @@ function ownName(): string {
   return known;
 }
 
-/** A container's user may have no name. */
+/** Returns the OS user name, or the UID if the user has no name, as is common in containers. */
 function userName(): string {
   try {
     return userInfo().username;

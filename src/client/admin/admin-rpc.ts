@@ -1,6 +1,6 @@
 /**
- * Operators' calls as the member is asked them. Reads and acts that come to the same when done twice are
- * asked again of another member; the others say `unknown` when it is not known what became of them.
+ * Sends admin RPCs to a member. Reads and idempotent actions are retried on another member. Other
+ * actions fail with outcome `unknown` if their result cannot be determined.
  */
 
 import type { Method, Outgoing } from '../../rpc/message-types.js';
@@ -22,7 +22,10 @@ export class Questions extends UnaryCalls {
     return this.#seen.history;
   }
 
-  /** A list that was begun in `history` cannot go on in another. */
+  /**
+   * Throws if the cluster epoch is no longer `epoch`, because a paginated listing cannot continue
+   * in a different epoch.
+   */
   checkHistory(history: string): void {
     if (history !== '' && history !== this.#seen.history) throw ofAnotherHistory();
   }
@@ -31,7 +34,10 @@ export class Questions extends UnaryCalls {
     return readTerms(options, this.#seen);
   }
 
-  /** `memberMsMax`: for what takes a member longer than other reads. */
+  /**
+   * Sends a read RPC. `memberMsMax` raises the per-member timeout for reads that are slower than
+   * usual.
+   */
   read<Request, Response extends object>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
@@ -42,7 +48,10 @@ export class Questions extends UnaryCalls {
     return this.#heed(this.ask({ method, request, ...kind }, terms));
   }
 
-  /** In the name of whoever acts. `kind`: whether it may be done twice. */
+  /**
+   * Sends an operator action with its audit fields. `kind` specifies whether the action is safe to
+   * retry.
+   */
   act<Request extends Signed, Response extends object>(
     method: Method<Request, Response>,
     request: Outgoing<Omit<Request, keyof Signed>>,
@@ -58,7 +67,7 @@ export class Questions extends UnaryCalls {
     const { answer } = await call;
     const { revision = 0 } = answer as { readonly revision?: number };
     const isOurs = history === '' || history === this.#seen.history;
-    // Later session reads of this client see at least as much.
+    // Record the revision, so that this client's later session reads are at least as recent.
     if (isOurs && revision > this.#seen.revision) this.#seen.revision = revision;
     return plainOf(answer);
   }

@@ -1,4 +1,4 @@
-/** What operators ask and do, each a call of its own to whichever member answers. */
+/** Implements the admin API. Each operation is a separate unary RPC to any reachable member. */
 import { createHash, randomBytes } from 'node:crypto';
 import { tokenProblem, tokenText } from '../../codec/token.js';
 import type * as wire from '../../gen/index.js';
@@ -18,7 +18,10 @@ import { registerMessage } from '../discovery/catalog.js';
 import type * as api from '../types.js';
 import type { Questions } from './admin-rpc.js';
 
-/** Their parameters are those that the types of the SDK say. */
+/**
+ * Factory for a group of admin methods. Parameter types are inferred from the public `Admin`
+ * interface.
+ */
 type CallsOf<Names extends keyof api.Admin> = (questions: Questions) => Pick<api.Admin, Names>;
 
 export function adminCalls(questions: Questions, namespace: string): api.Admin {
@@ -107,7 +110,7 @@ const ofSuspects: CallsOf<'suspects' | 'dropSuspects'> = (questions) => ({
       const request = { service, ...questions.terms(options), after };
       const page = await questions.read(services.Catalog.Suspects, request, options);
       for (const { instance, source, ...times } of page.suspects) {
-        // Sources that a later version adds are passed on as they are.
+        // Pass through unknown `source` values that a newer server may add.
         const known = source as RememberedSuspect['source'];
         found.push({ instance: instanceFrom(instance!), source: known, ...times });
       }
@@ -166,7 +169,7 @@ const ofThePast: CallsOf<'departures' | 'audit' | 'purgeHistory'> = (questions) 
     checkOptions('departures', options);
     const request = { service, id: options.id, ...questions.terms(options) };
     const answer = await questions.read(services.Catalog.Departures, request, options);
-    // Names that a later version added come as they are.
+    // Pass through unknown departure reasons that a newer server may add.
     return answer.departures as readonly api.DepartureView[];
   },
   audit(options = {}) {
@@ -244,12 +247,12 @@ async function* readAudit(questions: Questions, options: api.AuditOptions) {
   }
 }
 
-/** One that takes longer is counted as unreachable. */
+/** Timeout for the per-member subscriber count query. A slower member is treated as unreachable. */
 const MEMBER_MS_MAX = 1_000;
 
 /**
- * One service as all members see it: its settings from whichever member answers, its subscribers from
- * every member that can be reached, since each knows only its own.
+ * Fetches a service's details. The settings come from any member. The subscriber count is summed
+ * over all reachable members, because each member knows only its own subscribers.
  */
 async function askService(
   questions: Questions,
@@ -301,10 +304,13 @@ function overrideView({ service, id, override }: wire.OverrideOf): api.OverrideV
 
 const NO_OVERRIDE: wire.Override = { action: '', actor: '', reason: '', until: 0, revision: 0 };
 
-/** It asks the others first. */
+/**
+ * Per-member timeout for the Calls RPC, which takes longer because the member first queries its
+ * peers.
+ */
 const CALLS_MS_MAX = 2_000;
 
-/** How calls to services went, as the members have it from all callers. */
+/** Fetches the call statistics that the members have collected from all clients. */
 export async function readCalls(
   questions: Questions,
   service: string,
@@ -334,10 +340,13 @@ function figuresFrom({ requests, failures, medianMs, p99Ms, maxMs, times }: wire
   return { requests, failures, clientErrors, medianMs, p99Ms, maxMs } satisfies api.CallStats;
 }
 
-/** Of millions of nodes. */
+/** Per-member timeout for a full tree scan, long enough for millions of nodes. */
 const WALK_MS_MAX = 30_000;
 
-/** Questions to single members, each of which answers for itself. */
+/**
+ * Creates the diagnostics API. Each query is served by a single member and describes only that
+ * member.
+ */
 function diagnosisCalls(questions: Questions): api.Diagnosis {
   return {
     async events(options = {}) {
@@ -399,7 +408,10 @@ function examinationFrom(found: wire.DiagnoseResponse): api.MemberDiagnostics {
 
 const SECRET_BYTES = 32;
 
-/** The rules of access. `namespace`: of the client, as far as it was told. */
+/**
+ * Creates the access control API. `namespace` is the client's configured namespace, or empty if
+ * none was configured.
+ */
 export function accessCalls(questions: Questions, namespace: string): api.AccessAdmin {
   const set = async (
     rule: Outgoing<wire.AccessRule>,
@@ -426,7 +438,8 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
       const roles = tokenRoles(terms);
       const problem = tokenProblem(String(name));
       if (problem !== undefined) throw new RollcallError('INVALID_ARGUMENT', `name: ${problem}`);
-      // Before it is made: a token that cannot be told would have replaced one that is in use.
+      // Resolve the namespace before writing the token. If this failed afterwards, the old token
+      // would be replaced and the new one could not be returned.
       const home = asNamespace(namespace || (await namespaceOfToken(questions, options)));
       const secret = randomBytes(SECRET_BYTES).toString('base64url');
       const hash = createHash('sha256').update(secret).digest('hex');
@@ -475,7 +488,10 @@ function questionsOfAccess(
   };
 }
 
-/** The cluster says who asks: a token of a namespace has that in its name. */
+/**
+ * Returns the namespace that the client's token is bound to. The cluster reports the client's
+ * identities, and a namespaced token has its namespace in its name.
+ */
 async function namespaceOfToken(
   questions: Questions,
   { timeoutMs, signal }: api.CallOptions,

@@ -1,81 +1,117 @@
-/** Who may do what, as operators see and change it. Types only. */
+/** Public types for managing role-based access control (RBAC). */
 import type { AccessRule, ServiceLoss as Loss } from '../../gen/index.js';
 import type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 import type { AuditInfo, CallOptions, RevisionNumber } from './tree.js';
 
 export type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 
-/** A rule of access. Fields that do not belong to its kind are empty. */
+/** An access rule. Fields that do not apply to its kind are empty. */
 export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'previousExpiresAt'> {
   readonly kind: RuleKind;
   readonly mode: AccessMode | '';
 }
 
-/** Whether somebody may do something. */
+/** Result of a permission check by `AccessAdmin.explain`. */
 export interface AccessDecision {
   readonly isAllowed: boolean;
-  /** The rule that allows it, or the grant that would. */
+  /** The rule that allows the action or, if it is denied, the grant that is missing. */
   readonly reason: string;
-  /** Requests are refused only in mode `enforce`. */
+  /** The current access mode. Requests are rejected only in `enforce` mode. */
   readonly mode: AccessMode;
-  /** The identities that the question was about. */
+  /** The identities that were checked. */
   readonly identities: readonly string[];
 }
 
-/** A change of one rule, to be asked about before it is made. */
+/** A proposed change to one access rule, for a dry run with `AccessAdmin.preview`. */
 export interface RuleChange {
   readonly kind: RuleKind;
-  /** Of the role, token or issuer, or the identity of a holder. The mode has none. */
+  /**
+   * Name of the role, token or issuer, or the identity of a `holder` rule (role binding). Omit it
+   * for the mode rule.
+   */
   readonly name?: string | undefined;
   readonly mode?: AccessMode | undefined;
   readonly grants?: readonly string[] | undefined;
   readonly roles?: readonly string[] | undefined;
-  /** It is to be removed: only its kind and name count. */
+  /** If true, previews deleting the rule. Only `kind` and `name` are used. */
   readonly removed?: boolean | undefined;
 }
 
-/** Instances of a service that would leave the roll. */
+/** The number of instances of a service that a rule change would deregister. */
 export type ServiceLoss = Loss;
 
-/** How rules are changed. What does harm that is not accepted here is refused with CONFIRMATION_REQUIRED. */
+/**
+ * Options for changing access rules. A disruptive change fails with CONFIRMATION_REQUIRED unless
+ * these options allow it.
+ */
 export interface RuleOptions extends CallOptions, AuditInfo {
-  /** More than 30 % of the instances of a service may leave the roll: `preview` says which. */
+  /**
+   * Allows a change that deregisters more than 30% of a service's instances. Use `preview` to see
+   * the affected services. Default: false.
+   */
   readonly allowDeregistrations?: boolean | undefined;
 }
 
-/** How rules are turned on and off. */
+/** Options for changing the access control mode. */
 export interface AccessModeOptions extends RuleOptions {
-  /** Rules may be enforced although members let others join without a proof, and whoever joins may do everything. */
+  /**
+   * Allows `enforce` mode even if members accept unauthenticated peers. Any peer that joins gets
+   * full access. Default: false.
+   */
   readonly allowUnauthenticatedPeers?: boolean | undefined;
 }
 
-/** Who may do what. */
+/** Manages access control: roles, role bindings, tokens, JWT issuers and the enforcement mode. */
 export interface AccessAdmin {
-  /** All rules, in the order of their kinds and names. */
+  /** Lists all access rules, sorted by kind and name. */
   rules(options?: CallOptions): Promise<readonly AccessRuleView[]>;
-  /** Turns the rules on or off. `enforce` is DENIED to whoever would be refused himself. */
+  /**
+   * Sets the access control mode. Switching to `enforce` fails with DENIED if it would lock out the
+   * caller.
+   */
   setMode(mode: AccessMode, options?: AccessModeOptions): Promise<RevisionNumber>;
-  /** Makes or replaces a role. Grants are a verb and a place: "read /config", "register web", "read web-*", "operate *". */
+  /**
+   * Creates or replaces a role. Each grant is a verb and a resource, such as "read /config",
+   * "register web", "read web-*" or "operate *".
+   */
   setRole(name: string, grants: readonly string[], options?: RuleOptions): Promise<RevisionNumber>;
-  /** Gives an identity exactly these roles: "cert:ann", "token:web", "anonymous", "ip:10.0.0.0/8", "digest:user:hash". */
+  /**
+   * Replaces the roles of an identity, such as "cert:ann", "token:web", "anonymous",
+   * "ip:10.0.0.0/8" or "digest:user:hash".
+   */
   setRoles(
     identity: string,
     roles: readonly string[],
     options?: RuleOptions,
   ): Promise<RevisionNumber>;
-  /** Trusts the JWTs of an issuer: callers that show one have the identity "jwt:NAME:SUBJECT". */
+  /**
+   * Adds or replaces a trusted JWT issuer. Clients that present one of its JWTs get the identity
+   * "jwt:NAME:SUBJECT".
+   */
   setIssuer(name: string, terms: IssuerOptions, options?: RuleOptions): Promise<RevisionNumber>;
-  /** Makes a token and resolves with it; it cannot be read again. It replaces a token of the same name. */
+  /**
+   * Creates a token, replacing any token with the same name. Resolves with the token's secret
+   * value, which cannot be retrieved later.
+   */
   createToken(name: string, terms: TokenOptions, options?: RuleOptions): Promise<string>;
-  /** Removes a role, the roles of a holder, a token or an issuer. It counts at once, also for open connections. */
+  /**
+   * Deletes a role, a role binding (`holder`), a token or an issuer. The change takes effect
+   * immediately, including on open connections.
+   */
   remove(
     kind: Exclude<RuleKind, 'mode'>,
     name: string,
     options?: RuleOptions,
   ): Promise<RevisionNumber>;
-  /** What a change of a rule would take off the roll: servers that could not register any more. It is not made. */
+  /**
+   * Dry run of a rule change. Returns how many instances of each service would lose permission to
+   * register and be deregistered.
+   */
   preview(change: RuleChange, options?: CallOptions): Promise<readonly ServiceLoss[]>;
-  /** Whether somebody may do something at a path; without `identities`: whether this client may. */
+  /**
+   * Checks whether the given identities may perform an action on a path. If `identities` is
+   * omitted, checks this client.
+   */
   explain(
     question: {
       readonly verb: Verb;
@@ -86,27 +122,33 @@ export interface AccessAdmin {
   ): Promise<AccessDecision>;
 }
 
-/** What a new token allows, and how long. */
+/** Permissions and lifetime of a new token. */
 export interface TokenOptions {
   /**
    * Gives the token the role `service:NAME`. It may register this service and no other, discover and
    * report on all services, and read and write `/config/NAME`, `/locks/NAME` and `/elections/NAME`.
    */
   readonly service?: string | undefined;
-  /** Required unless `service` is given. */
+  /** Roles to assign to the token. Required unless `service` is set. */
   readonly roles?: readonly string[] | undefined;
-  /** Default: the token does not expire, even if the token that it replaces did. */
+  /**
+   * Lifetime of the token in milliseconds. By default the token never expires, even if the token
+   * that it replaces did.
+   */
   readonly ttlMs?: number | undefined;
-  /** How long the token that it replaces stays good beside it. Default: not at all. */
+  /** How long the replaced token stays valid alongside the new one, in milliseconds. Default: 0. */
   readonly overlapMs?: number | undefined;
 }
 
-/** An issuer whose JWTs the cluster trusts. */
+/** Configuration of a JWT issuer that the cluster trusts. */
 export interface IssuerOptions {
-  /** URL of the issuer, as its tokens name it (`iss`). */
+  /** URL of the issuer, as it appears in the `iss` claim. */
   readonly issuer: string;
-  /** The audience that its tokens must name (`aud`). */
+  /** The required `aud` claim of the issuer's tokens. */
   readonly audience: string;
-  /** Its public keys as JWKS, or their URL. Default: found by OpenID Connect discovery. */
+  /**
+   * The issuer's public keys as a JWKS document or its URL. By default they are found by OpenID
+   * Connect discovery.
+   */
   readonly keys?: string | undefined;
 }

@@ -1,4 +1,7 @@
-/** What operators ask and do: sessions, services, overrides, the record of what happened. Types only. */
+/**
+ * Public types of the admin API: sessions, service settings, overrides, membership, quotas and the
+ * audit log.
+ */
 import type * as wire from '../../gen/index.js';
 import type { AuditAction, DepartureReason, ValueAction } from '../../model/audit-records.js';
 import type { InstanceSpec, RememberedSuspect } from '../../model/instance.js';
@@ -8,111 +11,146 @@ import type { AccessAdmin } from './access.js';
 import type { Diagnosis } from './diagnosis.js';
 import type { AuditInfo, CallOptions, RevisionNumber, TreeDeleteResult } from './tree.js';
 
-/** A session of the cluster, whoever holds it. */
+/** Summary of a session in the cluster, owned by any client. */
 export interface SessionSummary extends Omit<wire.SessionInfo, 'session'> {
   readonly id: number;
 }
 
 /** A session with the paths of its ephemeral nodes. */
 export interface SessionDetails extends SessionSummary {
-  /** Paths of its ephemeral nodes. */
+  /** Paths of the ephemeral nodes that the session owns. */
   readonly paths: readonly string[];
 }
 
-/** New settings of a service. What is left out is removed. */
+/**
+ * New settings for a service. They replace the existing settings, so omitted fields are cleared.
+ */
 export interface ServiceSettingsInput {
-  /** Balancing policy; empty or left out: chosen by each caller. */
+  /** Name of the load-balancing policy. If empty or omitted, each client uses its own policy. */
   readonly policy?: string | undefined;
   /**
-   * Protection threshold: while fewer than this percentage of the healthy and suspect instances are
-   * healthy, the cluster serves the suspects too. Default 0: only as a last resort.
+   * Protection threshold, in percent. While healthy instances make up less than this percentage of
+   * healthy plus suspect instances, the cluster serves the suspects too. Default: 0 (suspects are
+   * served only as a last resort).
    */
   readonly minimumHealthy?: number | undefined;
-  /** Balancing settings, and fields of your own that begin with `x-`. */
+  /** Load-balancing settings and custom fields. Custom field names must start with `x-`. */
   readonly fields?: Readonly<Record<string, string>> | undefined;
 }
 
-/** The settings of a service as they are. */
+/** The current settings of a service. */
 export type ServiceSettingsView = wire.ServiceSettings;
 
-/** A service with its settings and counts. */
+/** A service with its settings and its instance and subscriber counts. */
 export interface ServiceDetails extends wire.GetServiceResponse {
   readonly settings: ServiceSettingsView;
-  /** Subscribers and watches of it, over all members that answered. */
+  /**
+   * Number of subscriptions and watches for the service, summed over all members that responded.
+   */
   readonly subscribers: number;
 }
 
-/** An instance that an operator drained or took off the roll. */
+/** An operator override that drains or blocks an instance. */
 export interface OverrideView extends Omit<Override, 'revision'> {
   readonly service: string;
   readonly id: string;
   readonly revision: RevisionNumber;
 }
 
-/** A registration as it would be taken now; a moment later another may be first. */
+/**
+ * Result of a registration dry run. It reserves nothing, so another server may still take the ID
+ * first.
+ */
 export interface RegistrationPreview extends Omit<wire.PreviewRegisterResponse, 'override'> {
-  /** An operator's, that would be in force over the instance. */
+  /** The operator override that would apply to the instance, if any. */
   readonly override: Override | undefined;
 }
 
-/** A registration that ended, and why. */
+/** Record of an ended registration, with the reason why the instance was deregistered. */
 export interface DepartureView extends wire.Departure {
   readonly reason: DepartureReason;
 }
 
-/** An act of an operator that was applied. */
+/** An audit log entry: an operator action that was applied. */
 export interface AuditView extends wire.AuditEntry {
   readonly action: AuditAction | ValueAction;
 }
 
-/** Limits of a subtree, and how much of them is used. */
+/** The quota of a subtree and its current usage. */
 export type QuotaView = wire.Quota;
 
-/** A part of the cluster that knows nothing of the others. */
+/** A namespace: an isolated partition of the cluster with its own nodes, services and sessions. */
 export type NamespaceView = wire.Namespace;
 
-/** What operators ask and do. */
+/**
+ * Administrative operations on the cluster, available as `client.admin`.
+ *
+ * @example
+ * ```ts
+ * await client.admin.drain('web', 'web-1', { reason: 'kernel upgrade' });
+ * await client.admin.undrain('web', 'web-1');
+ * ```
+ */
 export interface Admin {
-  /** Who may do what. */
+  /** Access control: roles, role bindings, tokens and JWT issuers. */
   readonly access: AccessAdmin;
-  /** What happened, and how single members stand. */
+  /** Diagnostics: recent cluster events and the health of individual members. */
   readonly diagnosis: Diagnosis;
 
-  /** For clients in the default one, like its changes. */
+  /**
+   * Lists all namespaces. Like creating and removing them, this requires a client in the default
+   * namespace.
+   */
   namespaces(options?: CallOptions): Promise<readonly NamespaceView[]>;
-  /** NODE_EXISTS when there is one. */
+  /** Creates a namespace. Fails with NODE_EXISTS if it already exists. */
   createNamespace(name: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /**
-   * With its rules and quotas. NOT_EMPTY while somebody has a session in it, or while it has nodes, unless they are to go
-   * with it (`recursive`).
+   * Removes a namespace with its access rules and quotas. Fails with NOT_EMPTY if it has sessions,
+   * or if it has nodes and `recursive` is not set.
    */
   removeNamespace(
     name: string,
     options?: CallOptions & AuditInfo & { readonly recursive?: boolean | undefined },
   ): Promise<RevisionNumber>;
 
-  /** All sessions, oldest first; fetched in pages while they are read. */
+  /** Iterates over all sessions, oldest first. Pages are fetched on demand. */
   sessions(options?: CallOptions): AsyncIterable<SessionSummary>;
-  /** undefined: there is no such session. */
+  /** Returns the session with this ID, or undefined if it does not exist. */
   session(id: number, options?: CallOptions): Promise<SessionDetails | undefined>;
-  /** Ends a session and removes its nodes at one revision. SESSION_EXPIRED when there is none. */
+  /**
+   * Ends a session and deletes its ephemeral nodes at one revision. Fails with SESSION_EXPIRED if
+   * the session does not exist.
+   */
   revokeSession(id: number, options?: CallOptions & AuditInfo): Promise<TreeDeleteResult>;
 
+  /** Returns a service's settings and its instance and subscriber counts. */
   service(service: string, options?: CallOptions): Promise<ServiceDetails>;
-  /** Replaces the settings. With `version`: only if they have that version (0: never set), else BAD_VERSION. */
+  /**
+   * Replaces a service's settings. If `version` is given, fails with BAD_VERSION unless the current
+   * settings have that version (0 if never set).
+   */
   setService(
     service: string,
     settings: ServiceSettingsInput,
     options?: CallOptions & AuditInfo & { readonly version?: number | undefined },
   ): Promise<ServiceSettingsView>;
 
-  /** Marks an instance as DRAINING, whatever state it reports, until `undrain` or `until`. */
+  /**
+   * Marks an instance as DRAINING regardless of the state it reports, until `undrain` is called or
+   * `options.until` passes.
+   */
   drain(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
-  /** Deregisters an instance, and refuses its id until `undrain` or `until`. */
+  /**
+   * Deregisters an instance and blocks its ID from registering, until `undrain` is called or
+   * `options.until` passes.
+   */
   block(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
-  /** Undoes `drain` and `block`. */
+  /** Removes an override that was set by `drain` or `block`. */
   undrain(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
-  /** The instances of a service that timed out and are remembered, served or not, sorted by id. */
+  /**
+   * Lists a service's suspects (instances that timed out and are still tracked), sorted by ID.
+   * Includes those that are not served to clients.
+   */
   suspects(service: string, options?: CallOptions): Promise<readonly RememberedSuspect[]>;
   /**
    * Removes the suspects of a service: instances that timed out or were restored from a backup, and
@@ -122,7 +160,10 @@ export interface Admin {
     service: string,
     options?: CallOptions & AuditInfo,
   ): Promise<{ readonly revision: RevisionNumber; readonly instances: number }>;
-  /** What would come of a registration, for which nothing is changed. Rejects as `register` would: ID_IN_USE, DENIED and so on. */
+  /**
+   * Dry run of a registration. Changes nothing, but rejects with the same errors as `register`,
+   * such as ID_IN_USE or DENIED.
+   */
   previewRegister(
     instance: InstanceSpec,
     options?: CallOptions & {
@@ -130,33 +171,40 @@ export interface Admin {
       readonly static?: boolean | undefined;
     },
   ): Promise<RegistrationPreview>;
+  /** Lists the operator overrides of all services, or only those of `options.service`. */
   overrides(
     options?: CallOptions & { readonly service?: string | undefined },
   ): Promise<readonly OverrideView[]>;
 
-  /** The last 50 registrations of the service that ended, oldest first. */
+  /** Returns the last 50 ended registrations of a service, oldest first. */
   departures(
     service: string,
     options?: CallOptions & { readonly id?: string | undefined },
   ): Promise<readonly DepartureView[]>;
-  /** Acts of operators, newest first; fetched in pages while they are read. */
+  /** Iterates over the audit log of operator actions, newest first. Pages are fetched on demand. */
   audit(options?: AuditOptions): AsyncIterable<AuditView>;
 
   /**
-   * Adds, promotes or removes the member of that name, or makes it the leader. Resolves with a text that says what this
-   * does to the quorum. QUORUM_AT_RISK when too few voters would answer afterwards, BEHIND when a learner has not caught up.
+   * Adds, promotes or removes the named member, or transfers leadership to it. Resolves with a
+   * description of the effect on the quorum. Fails with QUORUM_AT_RISK if too few voters would
+   * remain reachable, and with BEHIND if a learner has not caught up.
    */
   changeMember(action: MemberAction, name: string, options?: ChangeMemberOptions): Promise<string>;
-  /** Sets how many members vote: 3, 5 or 7. The others are learners. Resolves with a text that says what follows. */
+  /**
+   * Sets the target number of voters: 3, 5 or 7. The remaining members are learners. Resolves with
+   * a description of the effect.
+   */
   setVoters(count: number, options?: ChangeMemberOptions): Promise<string>;
   /**
-   * Raises the cluster version to the newest that all members know. Afterwards no member can go back to an older build.
-   * Resolves with a text that says what follows. NEWER_VERSION when a member is not upgraded yet.
+   * Raises the cluster version to the highest that all members support. Members cannot be
+   * downgraded afterwards. Resolves with a description of the effect. Fails with NEWER_VERSION if a
+   * member has not been upgraded yet.
    */
   upgrade(options?: UpgradeOptions): Promise<string>;
 
+  /** Lists all quotas with their current usage. */
   quotas(options?: CallOptions): Promise<readonly QuotaView[]>;
-  /** Sets the limits of a subtree. Without limits, or with both 0, the quota is removed. */
+  /** Sets the quota of a subtree. If both limits are omitted or 0, the quota is removed. */
   setQuota(
     path: string,
     limits: { readonly maxNodes?: number | undefined; readonly maxBytes?: number | undefined },
@@ -164,41 +212,51 @@ export interface Admin {
   ): Promise<RevisionNumber>;
 
   /**
-   * Erases what stood at a path before, such as a secret; what stands there stays. NO_NODE when there is no such value. Logs of
-   * members keep it for a while, and backups for as long as they are kept.
+   * Purges previous values of a path, for example a leaked secret. The current value is not
+   * affected. Fails with NO_NODE if there is no such value. Purged data remains in the members'
+   * Raft logs for a while, and in existing backups.
    */
   purgeHistory(path: string, options?: PurgeHistoryOptions): Promise<PurgeHistoryResult>;
 }
 
-/** Options of `audit`. */
+/** Options for `Admin.audit`. */
 export interface AuditOptions extends CallOptions {
-  /** Also changes that ended a value which `history` has. */
+  /** If true, also lists changes that replaced or deleted a value retained in the value history. */
   readonly values?: boolean | undefined;
 }
 
 /** Options of `purgeHistory`. */
 export interface PurgeHistoryOptions extends CallOptions, AuditInfo {
-  /** Revision of the value to erase. Default: all of them. */
+  /** Revision of the value to purge. Default: all previous values. */
   readonly value?: RevisionNumber | undefined;
 }
 
 /** What `purgeHistory` did. */
 export type PurgeHistoryResult = wire.PurgeHistoryResponse;
 
-/** While another change of the members is under way, this one is tried again until `timeoutMs`. */
+/**
+ * Options for membership changes. While another membership change is in progress, the request is
+ * retried until `timeoutMs`.
+ */
 export interface ChangeMemberOptions extends CallOptions, AuditInfo {
-  /** Only tells what would happen. */
+  /** If true, only describes the effect of the change without applying it. */
   readonly dryRun?: boolean | undefined;
 }
 
-/** Options of `upgrade`. */
+/** Options for `Admin.upgrade`. */
 export interface UpgradeOptions extends ChangeMemberOptions {
-  /** Later versions are raised automatically. Default: each waits for a call of `upgrade`. */
+  /**
+   * If true, future cluster version upgrades happen automatically. By default each one requires a
+   * call to `upgrade`.
+   */
   readonly auto?: boolean | undefined;
 }
 
-/** Options of `drain` and `block`. */
+/** Options for `Admin.drain` and `Admin.block`. */
 export interface OverrideOptions extends CallOptions, AuditInfo {
-  /** When it expires, milliseconds since 1970. Default: when `undrain` is called. */
+  /**
+   * Expiry time of the override, in Unix milliseconds. By default it applies until `undrain` is
+   * called.
+   */
   readonly until?: number | undefined;
 }

@@ -1,140 +1,213 @@
 /**
- * How a view of a service chooses, whom it leaves out, and what it says about that, as callers see it. Types only.
- * What code leaves open the service's settings say (`rollcall services set`), and what they leave open has a default.
+ * Public types for client-side load balancing: policies, outlier detection, circuit breakers,
+ * concurrency limits and retries. Options set in code take precedence over the service settings
+ * (`rollcall services set`), which take precedence over the defaults.
  */
 import type { PolicyName } from '../../model/settings.js';
 
 /**
- * - `p2c`: of two drawn by weight, the one with fewer requests under way. Fits nearly everything.
- * - `p2c-ewma`: of two, the one with less latency × requests under way, where a peak counts at once and fades.
- * - `round-robin`: each in turn, whatever its weight. `weighted-round-robin`: turns by weight, evenly spread.
- * - `random`: by weight.
- * - `ring-hash`: the same key on the same instance; a change moves only its share. Bounded load.
- * - `rendezvous`: the same, and the smallest possible share moves; costs more with many instances.
+ * Name of a load-balancing policy.
+ *
+ * - `p2c`: power of two choices. Samples two instances by weight and picks the one with fewer
+ *   in-flight requests. Suits most services.
+ * - `p2c-ewma`: like `p2c`, but compares peak EWMA latency multiplied by in-flight requests.
+ * - `round-robin`: cycles through the instances, ignoring weights.
+ * - `weighted-round-robin`: smooth round-robin in proportion to the weights.
+ * - `random`: weighted random choice.
+ * - `ring-hash`: consistent hashing with bounded loads. The same key goes to the same instance, and
+ *   adding or removing an instance remaps only its share of the keys.
+ * - `rendezvous`: rendezvous hashing. Like `ring-hash` with minimal remapping, but slower with many
+ *   instances.
  */
 export type BalancerName = PolicyName;
 
-/** When an instance is left out for a while for its errors: Envoy's outlier detection, with the same defaults. */
+/**
+ * Outlier detection options, which temporarily eject failing instances from load balancing. The
+ * algorithm and defaults are Envoy's.
+ */
 export interface EjectionOptions {
-  /** Ejects after this many errors in a row; 0: never. Default 5. */
+  /**
+   * Number of consecutive errors after which an instance is ejected; 0 disables this check.
+   * Default: 5.
+   */
   readonly consecutiveErrors?: number | undefined;
-  /** How often success rates are compared. Default 10000. */
+  /** Interval between success rate comparisons, in milliseconds. Default: 10000. */
   readonly sweepMs?: number | undefined;
-  /** Length of the first ejection; each further one is longer by as much. Default 30000. */
+  /**
+   * Base ejection time in milliseconds. Each further ejection of an instance lasts this much
+   * longer. Default: 30000.
+   */
   readonly baseMs?: number | undefined;
-  /** Longest time. Default 300000. */
+  /** Maximum ejection time in milliseconds. Default: 300000. */
   readonly maxMs?: number | undefined;
-  /** At most this per cent of the instances is ejected at once, or one. Default 10. */
+  /**
+   * Maximum percentage of instances that can be ejected at once. One instance can always be
+   * ejected. Default: 10.
+   */
   readonly maxPercent?: number | undefined;
-  /** Success rates are compared only among at least so many instances. Default 5. */
+  /** Minimum number of instances required to compare success rates. Default: 5. */
   readonly minInstances?: number | undefined;
-  /** Ejects when the success rate is this many standard deviations below the mean; 0: never. Default 1.9. */
+  /**
+   * Ejects an instance whose success rate is this many standard deviations below the mean; 0
+   * disables this check. Default: 1.9.
+   */
   readonly deviations?: number | undefined;
-  /** An instance with fewer requests since the last comparison is not compared. Default 100. */
+  /**
+   * Minimum number of requests per interval for an instance to be included in the success rate
+   * comparison. Default: 100.
+   */
   readonly minRequests?: number | undefined;
-  /** Ejects when this per cent of its requests failed; 0 (default): never. */
+  /** Ejects an instance when this percentage of its requests fails. Default: 0 (disabled). */
   readonly failurePercent?: number | undefined;
 }
 
-/** Circuit breaker of one instance, or of the service as a whole. */
+/** Options for a circuit breaker, either per instance or for the whole service. */
 export interface BreakerOptions {
-  /** Opens after this many failures in a row; 0 (default): never. */
+  /** Number of consecutive failures that opens the circuit breaker. Default: 0 (disabled). */
   readonly consecutiveFailures?: number | undefined;
-  /** Length of the sliding window in which calls are counted. Default 10000. */
+  /** Length of the sliding window in which calls are counted, in milliseconds. Default: 10000. */
   readonly windowMs?: number | undefined;
-  /** Rates count only with at least so many calls in the window. Default 20. */
+  /**
+   * Minimum number of calls in the window before failure and slow-call rates are evaluated.
+   * Default: 20.
+   */
   readonly minCalls?: number | undefined;
-  /** Opens when this per cent of the calls failed. Default 50. */
+  /** Failure rate, in percent, at which the circuit breaker opens. Default: 50. */
   readonly failurePercent?: number | undefined;
-  /** Calls that take longer are slow. Default: no call is slow. */
+  /**
+   * Latency in milliseconds above which a call counts as slow. By default no call counts as slow.
+   */
   readonly slowMs?: number | undefined;
-  /** Opens when this per cent of the calls were slow. Default 100. */
+  /** Slow-call rate, in percent, at which the circuit breaker opens. Default: 100. */
   readonly slowPercent?: number | undefined;
-  /** How long it stays open the first time; twice as long each further time, with jitter. Default 5000. */
+  /**
+   * How long the circuit breaker stays open the first time, in milliseconds. The time doubles, with
+   * jitter, each time it reopens. Default: 5000.
+   */
   readonly openMs?: number | undefined;
-  /** Longest time. Default 300000. */
+  /** Maximum time that the circuit breaker stays open, in milliseconds. Default: 300000. */
   readonly maxOpenMs?: number | undefined;
-  /** How many test calls may run at once while it is half open; as many successes close it. Default 3. */
+  /**
+   * Number of concurrent probe calls allowed while the circuit breaker is half-open. The same
+   * number of successes closes it. Default: 3.
+   */
   readonly probes?: number | undefined;
 }
 
-/** Limits of requests under way. Requests beyond them fail with OVERLOADED at once. */
+/** Concurrency limits. Requests that exceed them fail immediately with OVERLOADED. */
 export interface LimitOptions {
-  /** Requests under way to one instance. Default 1024. */
+  /** Maximum number of in-flight requests per instance. Default: 1024. */
   readonly maxRequests?: number | undefined;
-  /** Requests under way to the service. Default 16384. */
+  /** Maximum number of in-flight requests to the whole service. Default: 16384. */
   readonly maxServiceRequests?: number | undefined;
 }
 
-/** How `run` retries. */
+/** Retry policy and retry budget of `Discovery.run`. */
 export interface RetryOptions {
-  /** Attempts per call, the first included; refused connections do not count, up to ten in all. 1: no retries. Default 3. */
+  /**
+   * Maximum attempts per call, including the first; 1 disables retries. Refused connections are not
+   * counted, up to ten attempts in total. Default: 3.
+   */
   readonly maxAttempts?: number | undefined;
-  /** Retries allowed, in per cent of the calls of the last ten seconds. Default 20. */
+  /** Retry budget, as a percentage of the calls in the last ten seconds. Default: 20. */
   readonly budgetPercent?: number | undefined;
-  /** Retries a second that are always allowed. Default 3. */
+  /** Number of retries per second that are allowed regardless of the retry budget. Default: 3. */
   readonly minRetries?: number | undefined;
 }
 
-/** How instances are chosen, besides the policy. `false` turns a part off. */
+/**
+ * Load-balancing options that apply in addition to the policy. Set a feature to `false` to disable
+ * it.
+ */
 export interface BalancingOptions {
-  /** Instances of this zone are preferred. Default: the client's `locality.zone`. Empty: none are. */
+  /**
+   * Zone whose instances are preferred. An empty string disables zone-aware routing. Default: the
+   * client's `locality.zone`.
+   */
   readonly zone?: string | undefined;
-  /** Per cent: near instances take all load while healthy share × this ≥ 100. Default 140. */
+  /**
+   * Overprovisioning factor in percent, as in Envoy. The preferred zone gets all traffic while its
+   * healthy fraction multiplied by this factor is at least 100. Default: 140.
+   */
   readonly overprovisioning?: number | undefined;
   /**
-   * One group at a time: `place`: the first on the roll alone, the next when it is not usable; a list: those whose
-   * tag `role` is the first of these, then of the second…
+   * Priority failover, which sends all traffic to one tier at a time. With `'place'`, only the
+   * earliest registered usable instance gets traffic. With a list of roles, the instances whose
+   * `role` tag matches the first entry get traffic, then those matching the second, and so on.
    */
   readonly failover?: 'place' | readonly string[] | false | undefined;
-  /** Slow start: the weight of a new instance rises from a tenth to its own within this time. 0 (default): off. */
+  /**
+   * Slow start window in milliseconds, during which a new instance ramps up from 10% to 100% of its
+   * weight. Default: 0 (disabled).
+   */
   readonly slowStartMs?: number | undefined;
   /**
-   * Panic threshold: while this client finds fewer than this percentage of the endpoints healthy,
-   * it uses the unhealthy ones too. Suspects are not counted. Default 0: only when none is healthy.
+   * Panic threshold, in percent. While this client considers fewer than this percentage of the
+   * endpoints healthy, it also uses the unhealthy ones. Suspects are not counted. Default: 0 (panic
+   * only when no endpoint is healthy).
    */
   readonly panicPercent?: number | undefined;
   /**
-   * This client calls only about so many of the instances, drawn when it is made, and each client others: for services so large that
-   * not every caller should be connected to every instance. Who cannot serve is replaced by another. With a zone it is so many there, and as
-   * many elsewhere when those do not suffice. A whole number; 0 (default): all. Not with `ring-hash` and `rendezvous`, which need all.
+   * Subset size, for services so large that not every client should connect to every instance. Each
+   * client calls about this many instances, from its own random subset chosen when the client is
+   * created. An instance that cannot serve is replaced by another. With a zone, the subset has this
+   * many local instances, plus as many from other zones if those are not enough.
+   *
+   * Must be an integer. Not supported with `ring-hash` or `rendezvous`, which need all instances.
+   * Default: 0 (all instances).
    */
   readonly subset?: number | undefined;
-  /** `ring-hash`, `rendezvous`: per cent of the mean load that an instance takes before the next in line does. Default 125. */
+  /**
+   * For `ring-hash` and `rendezvous`: maximum load of an instance, as a percentage of the mean,
+   * before requests spill over to the next instance. Default: 125.
+   */
   readonly boundedLoad?: number | false | undefined;
+  /** Outlier detection, which temporarily ejects failing instances. */
   readonly ejection?: EjectionOptions | false | undefined;
+  /** Circuit breaker for each instance. */
   readonly breaker?: BreakerOptions | false | undefined;
-  /** A breaker for the service as a whole: while it is open all calls fail. Default: none. */
+  /** Circuit breaker for the whole service. While it is open, all calls fail. Default: disabled. */
   readonly serviceBreaker?: BreakerOptions | false | undefined;
+  /** Limits on the number of in-flight requests. */
   readonly limits?: LimitOptions | false | undefined;
+  /** Retry policy of `Discovery.run`. */
   readonly retry?: RetryOptions | false | undefined;
 }
 
-/** CLOSED: the instance is used. OPEN: it is not. HALF_OPEN: a few test calls decide. */
+/**
+ * Circuit breaker state. CLOSED allows calls, OPEN blocks them, and HALF_OPEN allows a few probe
+ * calls to test for recovery.
+ */
 export type BreakerState = 'CLOSED' | 'OPEN' | 'HALF_OPEN';
 
-/** What a view has found out about one instance by using it. */
+/** Health of one instance, as observed by this client from its own calls. */
 export interface InstanceHealth {
   readonly id: string;
   readonly breaker: BreakerState;
-  /** Milliseconds until an ejection ends; 0: it is not ejected. */
+  /** Milliseconds until the instance's ejection ends, or 0 if it is not ejected. */
   readonly ejectedForMs: number;
-  /** Requests under way. */
+  /** Number of in-flight requests to the instance. */
   readonly active: number;
-  /** Peak-sensitive moving average, NaN before the first answer. */
+  /** Peak EWMA of the latency in milliseconds, or NaN before the first response. */
   readonly latencyMs: number;
-  /** Part of its weight that counts, 0…1: below 1 during slow start. */
+  /**
+   * Fraction of the instance's weight that is in effect, from 0 to 1. It is below 1 during slow
+   * start.
+   */
   readonly slowStartFactor: number;
 }
 
-/** An instance was ejected or used again, or a breaker changed. */
+/**
+ * Emitted when an instance is ejected or readmitted, a circuit breaker changes state, or panic mode
+ * starts or ends.
+ */
 export interface HealthEvent {
-  /** Milliseconds since 1970, this process's clock. */
+  /** Time of the event in Unix milliseconds, by the local clock. */
   readonly time: number;
   readonly service: string;
-  /** undefined: the service as a whole. */
+  /** ID of the affected instance, or undefined if the event concerns the whole service. */
   readonly id: string | undefined;
   readonly type: 'ejected' | 'readmitted' | 'opened' | 'half-opened' | 'closed' | 'panic' | 'calm';
-  /** For people: "5 errors in a row", "62 % of 40 calls failed". */
+  /** Human-readable cause, such as the number of consecutive errors or the failure rate. */
   readonly reason: string;
 }

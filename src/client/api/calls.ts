@@ -1,68 +1,90 @@
-/** How calls to services went, by the word of all callers. Types only. */
+/** Public types for call statistics, aggregated from the reports of all clients. */
 import type { SplitReport } from '../../model/call-stats.js';
 import type { CallOptions } from './tree.js';
 
-/** Of `calls`. */
+/** Options for `Client.calls`. */
 export interface CallsOptions extends CallOptions {
-  /** So many count, the present one among them: up to 60, of instances up to 15. Default 15. */
+  /**
+   * Length of the time window in minutes, including the current minute. At most 60, or 15 for
+   * per-instance statistics. Default: 15.
+   */
   readonly minutes?: number | undefined;
 }
 
-/** Of some calls that have ended. Those that their caller cancelled are left out. */
+/** Counts and latencies of a set of completed calls. Calls cancelled by the caller are excluded. */
 export interface CallStats {
-  /** Retries count as requests of their own. */
+  /** Number of requests. Each retry counts as a separate request. */
   readonly requests: number;
   readonly failures: number;
-  /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
+  /**
+   * Number of responses with a 4xx status or its gRPC equivalent. These do not count as failures.
+   */
   readonly clientErrors: number;
-  /** Half of them took no longer, in milliseconds: up to a fifth more than it was. */
+  /**
+   * Median latency in milliseconds. It comes from histogram buckets and may be up to 20% too high.
+   */
   readonly medianMs: number;
-  /** The same of 99 in 100. */
+  /** 99th percentile latency in milliseconds. It may be up to 20% too high. */
   readonly p99Ms: number;
-  /** The longest, exactly. */
+  /** Exact maximum latency in milliseconds. */
   readonly maxMs: number;
 }
 
-/** Of the calls to a service. */
+/** Call statistics for one service. */
 export interface ServiceCalls extends CallStats {
   readonly service: string;
-  /** That reported in the minute in which most did. */
+  /** Peak number of clients that reported within one minute. */
   readonly callers: number;
 }
 
-/** Of the calls to an instance. */
+/** Call statistics for one instance. */
 export interface InstanceCalls extends CallStats {
-  /** Empty: of several that their callers, or the members, do not tell apart. */
+  /**
+   * Instance ID. Empty if the entry aggregates instances that clients or members do not track
+   * individually.
+   */
   readonly id: string;
 }
 
-/** Of the calls to a service that ended in one minute. */
+/** Statistics of the calls to a service that completed within one minute. */
 export interface MinuteCalls extends CallStats {
-  /** When it began, milliseconds since 1970. */
+  /** Start of the minute, in Unix milliseconds. */
   readonly time: number;
   readonly callers: number;
 }
 
-/** Answers that callers got, and those among them that were failures. */
+/** Response and failure counts for one version in a traffic split. */
 export type VersionStats = SplitReport['old'];
 
-/** How the two versions of a split service fare, by the word of one identity. */
+/** Call statistics for both versions of a traffic split, as reported by one client identity. */
 export type SplitCalls = SplitReport;
 
-/** How calls went of late. */
+/** Recent call statistics, as returned by `Client.calls`. */
 export interface Calls {
-  /** Those with most requests first, at most 1000. */
+  /** Per-service statistics, sorted by descending request count. At most 1000 entries. */
   readonly services: readonly ServiceCalls[];
-  /** Of the service that was asked for, in the same order. */
+  /** Per-instance statistics of the requested service, sorted by descending request count. */
   readonly instances: readonly InstanceCalls[];
-  /** Of that service, oldest first; those without calls are left out. */
+  /**
+   * Per-minute statistics of the requested service, oldest first. Minutes without calls are
+   * omitted.
+   */
   readonly minutes: readonly MinuteCalls[];
-  /** Names of members that did not answer: what their callers said is missing. */
+  /**
+   * Names of members that did not respond. Statistics reported to them are missing from this
+   * result.
+   */
   readonly unreachableMembers: readonly string[];
-  /** Of the service that was asked for, if it is split: the seed and the weight of its split, as `x7f3/5`. Empty: it is not. */
+  /**
+   * Seed and weight of the requested service's traffic split, as in `x7f3/5`. Empty if the service
+   * has no split.
+   */
   readonly split: string;
-  /** What was reported since they were last changed, of both versions. */
+  /** Statistics for both versions, reported since the split's seed or weight last changed. */
   readonly reports: readonly SplitCalls[];
-  /** Reports under that split that were ignored because their senders lack `report`. */
+  /**
+   * Number of reports for this split that were ignored because the sender lacks the `report`
+   * permission.
+   */
   readonly deniedReports: number;
 }

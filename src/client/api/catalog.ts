@@ -1,4 +1,4 @@
-/** Registrations, the roll and discovery views, as callers see them. Types only. */
+/** Public types for service registration, instance lists and service discovery. */
 
 import type { ServiceSummary as Summary } from '../../gen/index.js';
 import type { CallResult } from '../../model/error-classification.js';
@@ -23,7 +23,10 @@ import type { CallOptions, ClusterEpoch, RevisionNumber } from './tree.js';
 
 export type { InstanceFilter, InstanceLeaveReason };
 
-/** Anything that listens, as `http.Server` does. */
+/**
+ * The subset of `http.Server` that registration needs. Any server with these members can be
+ * registered.
+ */
 export interface ServerLike {
   readonly listening: boolean;
   address(): { readonly address: string; readonly port: number } | string | null;
@@ -32,10 +35,10 @@ export interface ServerLike {
   close(callback?: (error?: Error) => void): unknown;
 }
 
-/** What a registration says of its instance, and may change later. */
+/** The mutable properties of a registered instance. */
 export type InstanceFields = Omit<InstanceSpec, 'service' | 'id' | 'registeredAt'>;
 
-/** What is left out gets its default. */
+/** Instance properties that a caller may set. Omitted properties get their defaults. */
 type StatedFields = {
   readonly [K in Exclude<keyof InstanceFields, 'port'>]?: InstanceFields[K] | undefined;
 };
@@ -43,83 +46,110 @@ type StatedFields = {
 /** A port, and optionally other fields of the instance. */
 export type InstanceTarget = { readonly port: number } & StatedFields;
 
-/** A server that listens or will listen, a port, or a port with other fields of the instance. */
+/**
+ * The server to register: a server object that is or will be listening, a port number, or a port
+ * with other instance properties.
+ */
 export type RegistrationTarget = ServerLike | InstanceTarget | number;
 
-/** Options of `register`. Address and port are usually taken from the server. */
+/** Options for `Client.register`. The address and port are usually taken from the server. */
 export interface RegisterOptions extends CallOptions, StatedFields {
   /**
-   * Default `<hostname>-<port>`, or `<address>-<port>` where another server has that. One that is given is refused while another
-   * server has it.
+   * Instance ID. Default: `<hostname>-<port>`, or `<address>-<port>` if another server has that ID.
+   * An explicit ID is rejected while another server holds it.
    */
   readonly id?: string | undefined;
   /**
-   * Where callers reach the server when that is not where it listens, as behind `docker run -p 32768:8080`: a port, or
-   * `'HOST:PORT'`. Named `ports` are told as they are given.
+   * Port or `'HOST:PORT'` to advertise if clients cannot reach the server at its listen address,
+   * for example behind `docker run -p 32768:8080`. Named `ports` are advertised unchanged.
    */
   readonly advertise?: number | string | undefined;
-  /** Take the id from whoever has it, even from a server that works: that one goes off the roll. */
+  /**
+   * If true, takes over the ID from its current holder, even a healthy server, which is then
+   * deregistered.
+   */
   readonly takeover?: boolean | undefined;
-  /** Stays registered until somebody deregisters it, even after this process has ended. */
+  /**
+   * If true, the instance stays registered until it is explicitly deregistered, even after this
+   * process exits.
+   */
   readonly static?: boolean | undefined;
-  /** The instance is removed when nothing is heard of this client for so long. Default 10000. */
+  /**
+   * Session timeout in milliseconds. The instance is deregistered if the cluster gets no heartbeat
+   * from this client for this long. Default: 10000.
+   */
   readonly sessionTimeoutMs?: number | undefined;
-  /** The instance is removed this long after the process died. Default 2000. */
+  /**
+   * How long the instance stays registered after this process dies, in milliseconds. Default: 2000.
+   */
   readonly graceMs?: number | undefined;
-  /** If a server was given: on SIGTERM and SIGINT becomes DRAINING, closes the server, then deregisters. Default true. */
+  /**
+   * If true and a server object was given, SIGTERM and SIGINT trigger a graceful shutdown: the
+   * instance is set to DRAINING, the server is closed, and the instance is deregistered. Default:
+   * true.
+   */
   readonly drainOnSigterm?: boolean | undefined;
 }
 
-/** The fields to change; the others stay. */
+/** A partial update of an instance. Omitted fields are unchanged. */
 export type InstancePatch = {
   readonly [K in keyof InstanceFields]?: InstanceFields[K] | undefined;
 };
 
-/** An instance that this client keeps registered, across reconnects and lost sessions. */
+/** Handle for an instance that this client keeps registered across reconnects and lost sessions. */
 export interface Registration extends AsyncDisposable {
   readonly service: string;
-  /** One that was not given changes when a server elsewhere takes it: the next is taken then. */
+  /**
+   * The instance ID. A generated ID changes to the next candidate if another server takes it over.
+   */
   readonly id: string;
   readonly url: string;
   readonly state: RegistrationState;
-  /** As last written to the roll. */
+  /** The instance as last written to the catalog. */
   readonly instance: Instance;
   readonly revision: RevisionNumber;
-  /** Why it is REPLACED, DEREGISTERED or FAILED. */
+  /** The error that ended the registration, if its state is REPLACED, DEREGISTERED or FAILED. */
   readonly reason: RollcallError | undefined;
-  /** Why it is not let back on the roll now; it goes on asking. */
+  /** The error that currently prevents re-registration, if any. The client keeps retrying. */
   readonly error: RollcallError | undefined;
-  /** Aborts when the registration has ended, whatever the cause. */
+  /** Aborts when the registration ends for any reason. */
   readonly signal: AbortSignal;
+  /** Yields the current registration state, followed by every change. */
   states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<RegistrationState>;
+  /** Updates the given fields of the instance and resolves with the updated instance. */
   set(patch: InstancePatch, options?: CallOptions): Promise<Instance>;
+  /**
+   * Changes the instance's state, such as from STARTING to UP, and resolves with the updated
+   * instance.
+   */
   setState(state: InstanceState, options?: CallOptions): Promise<Instance>;
   /**
-   * Milliseconds that callers need to hear that it drains, as the cluster said when it was told so: 250 where all of them
-   * have streams, up to 20000 where some ask now and then.
+   * Milliseconds until all clients know that the instance is draining, as reported by the cluster
+   * when the drain started. It is 250 if all clients use streams, and up to 20000 if some poll.
    */
   readonly drainWaitMs: number;
-  /** Becomes DRAINING, and deregisters after `waitMs` (default `drainWaitMs`). */
+  /** Sets the instance to DRAINING and deregisters it after `waitMs` (default: `drainWaitMs`). */
   drain(options?: { readonly waitMs?: number | undefined }): Promise<void>;
-  /** Deregisters at once. */
+  /** Deregisters the instance immediately, without draining. */
   close(): Promise<void>;
+  /** Returns a plain-data snapshot of the registration, for logs and tests. */
   describe(): RegistrationDescription;
 }
 
-/** A service and how many instances it has. */
+/** A service with its instance counts and health. */
 export type ServiceSummary = Omit<Summary, keyof ServiceHealth> & ServiceHealth;
 
-/** Options of `instances`. */
+/** Options for `Client.instances`. */
 export interface InstancesOptions extends CallOptions {
   readonly filter?: InstanceFilter | undefined;
 }
 
 /** The instances of a service at one revision. */
 export interface InstanceList {
-  /** In the order of joining, whatever their state. */
+  /** The instances in all states, in registration order. */
   readonly instances: readonly Instance[];
   readonly revision: RevisionNumber;
-  /** Changes when another cluster took the place of the former one, or when the cluster was recovered. */
+  /** The cluster epoch of `revision`. It changes when the cluster is replaced or recovered. */
   readonly clusterEpoch?: ClusterEpoch | undefined;
 }
 
@@ -130,17 +160,22 @@ export interface WatchInstancesOptions {
 }
 
 interface InstanceEventBase {
-  /** Milliseconds since 1970, this process's clock. */
+  /** Time of the event in Unix milliseconds, by the local clock. */
   readonly time: number;
   readonly revision: RevisionNumber;
-  /** Set when others follow that belong to it: of its revision, or after a gap the list. Until then the list is between two states. */
+  /**
+   * True if more events of the same batch follow: the rest of this revision, or the snapshot after
+   * a gap. The instance list is inconsistent until the batch ends.
+   */
   readonly more?: boolean | undefined;
 }
 
 /**
- * One instance each: what changed at one revision comes in several events, of which all but the last have `more`.
- * After a gap the differences come first, marked, then the whole list, marked. In every other case
- * events are exactly the changes of the log.
+ * An event from `Client.watchInstances`. Each join, change or leave concerns one instance, so a
+ * revision may produce several events; all but the last have `more` set.
+ *
+ * After missed events, the differences are emitted first and then the full list, all with `resync`
+ * set. Otherwise the events correspond exactly to the committed changes.
  */
 export type InstanceEvent =
   | (InstanceEventBase & {
@@ -163,144 +198,188 @@ export type InstanceEvent =
   | (InstanceEventBase & { readonly type: 'stale'; readonly ageMs: number })
   | (InstanceEventBase & { readonly type: 'live' });
 
-/** An immutable view of a service. */
+/** An immutable snapshot of a service's instances, with the state of the discovery view. */
 export interface InstanceSet extends InstanceList {
   readonly state: DiscoveryState;
-  /** Why this client may not read the service now. The view goes on asking, and keeps the list that it has. */
+  /**
+   * The error that currently prevents this client from reading the service, if any. The view keeps
+   * its last known list and retries.
+   */
   readonly error?: RollcallError | undefined;
 }
 
-/** Options of `discover`. */
+/** Options for `Client.discover`. */
 export interface DiscoverOptions {
   readonly filter?: InstanceFilter | undefined;
-  /** Default: what the service's settings say, else `p2c`. */
+  /** The load-balancing policy. Default: the policy in the service settings, or else `p2c`. */
   readonly balancer?: BalancerName | undefined;
-  /** Which instances are left out or preferred, and what happens when a call fails. */
+  /** Options for zone-aware routing, outlier detection, circuit breakers, limits and retries. */
   readonly balancing?: BalancingOptions | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of `pick`. */
+/** Options for `Discovery.pick`. */
 export interface PickOptions {
-  /** Ids not to pick. */
+  /** IDs of instances to exclude from the pick. */
   readonly exclude?: readonly string[] | undefined;
   /**
-   * Of the user, for one: while two versions share the users (`rollcall split`), equal keys get the same version. Balancers
-   * `ring-hash` and `rendezvous` send equal keys to the same instance.
+   * Affinity key, such as a user ID. During a traffic split (`rollcall split`), equal keys get the
+   * same version. The `ring-hash` and `rendezvous` policies send equal keys to the same instance.
    */
   readonly key?: string | undefined;
-  /** Only instances whose tag `role` is this. */
+  /** Restricts the pick to instances whose `role` tag has this value. */
   readonly role?: string | undefined;
-  /** Only instances that have all of these tags. */
+  /** Restricts the pick to instances that have all of these tags. */
   readonly tags?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Options of `acquire`. */
+/** Options for `Discovery.acquire`. */
 export interface AcquireOptions extends PickOptions {
-  /** Number of the attempt, from 1 (default); shown to `watchCalls`. */
+  /** Attempt number, starting at 1. It is passed on to `watchCalls` listeners. Default: 1. */
   readonly attempt?: number | undefined;
-  /** A retry of a call that may have reached its instance: it counts against the retry budget. */
+  /**
+   * Set this when retrying a call that may have reached its instance. Such a retry counts against
+   * the retry budget.
+   */
   readonly repeated?: boolean | undefined;
 }
 
 export type { CallResult };
 
-/** A pick that counts as a request under way until it is reported or disposed. */
+/**
+ * Handle for a picked instance. It counts as an in-flight request until it is reported or disposed.
+ */
 export interface PickHandle extends Disposable {
   readonly instance: Instance;
-  /** Says how the request went, and ends it. `latencyMs`: default the time since `acquire`. */
+  /**
+   * Reports the result of the request and ends it. `latencyMs` defaults to the time since
+   * `acquire`.
+   */
   report(result: CallResult, latencyMs?: number): void;
   /**
-   * Says what the request threw, judged as `run` judges it: an answer with a status below 500 is no fault of the instance,
-   * and neither is an abort, or a limit that this process has reached.
+   * Reports the error that the request threw, classified in the same way as by `run`. A response
+   * with a status below 500, an abort, or a local resource limit does not count against the
+   * instance.
    */
   reportError(error: unknown, latencyMs?: number): void;
 }
 
-/** An attempt that has ended, or that found no instance to use. */
+/** Describes a call attempt that completed or found no usable instance. */
 export interface CallEvent {
   readonly service: string;
-  /** Id of the instance; undefined when no instance could be used. */
+  /** ID of the called instance, or undefined if no instance was usable. */
   readonly id: string | undefined;
   readonly result: CallResult | 'refused';
-  /** Why no instance could be used. */
+  /** The error code if no instance was usable. */
   readonly code: 'NO_INSTANCE' | 'OVERLOADED' | undefined;
-  /** As reported, or the time since `acquire`; 0 when no instance could be used. */
+  /** The reported latency, or else the time since `acquire`. 0 if no instance was usable. */
   readonly latencyMs: number;
-  /** 1, then one more on each further instance. */
+  /** Attempt number: 1 for the first attempt, incremented for each retry on another instance. */
   readonly attempt: number;
 }
 
-/** What `run` gives to its function. */
+/** Context that `Discovery.run` passes to its callback. */
 export interface RunContext {
   /** Aborts at the deadline of this attempt or of the call, or when the caller's signal aborts. */
   readonly signal: AbortSignal;
-  /** 1, then one more on each further instance. */
+  /** Attempt number: 1 for the first attempt, incremented for each retry on another instance. */
   readonly attempt: number;
 }
 
-/** Options of `run`. */
+/** Options for `Discovery.run`. */
 export interface RunOptions<T = unknown> extends PickOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Time limit of all attempts together. */
+  /** Total timeout across all attempts, in milliseconds. */
   readonly timeoutMs?: number | undefined;
-  /** Time limit of each attempt. */
+  /** Timeout of each attempt, in milliseconds. */
   readonly attemptTimeoutMs?: number | undefined;
-  /** The request may be done twice: each failure is retried on another instance, not only refused connections. */
+  /**
+   * If true, the request is safe to repeat, so any failure is retried on another instance.
+   * Otherwise only refused connections are retried.
+   */
   readonly idempotent?: boolean | undefined;
   /**
-   * Whether an error is the instance's fault. Others end the call, and do not count against the instance. Default: all but
-   * answers, errors with a status from 300 to 499 or its like in gRPC. An abort and a limit of this process never are.
+   * Returns whether an error counts as a failure of the instance. Other errors end the call without
+   * counting against the instance. By default every error counts, except responses with a status
+   * from 300 to 499 or the gRPC equivalent. Aborts and local resource limits never count.
    */
   readonly isFailure?: ((error: unknown) => boolean) | undefined;
   /**
-   * Whether a returned value counts against the instance. Default: it has a numeric `status` or
-   * `statusCode` of 500 or above. The value is returned either way and not retried; throw to retry.
+   * Returns whether a returned value counts as a failure of the instance. By default it does if it
+   * has a numeric `status` or `statusCode` of 500 or above. The value is returned either way and
+   * the call is not retried; throw to retry.
    */
   readonly isFailureResponse?: ((response: T) => boolean) | undefined;
 }
 
-/** The instances of a service in memory: always current, or `state` says that they are not. A pick costs no network hop. */
+/**
+ * An in-memory view of a service's instances with client-side load balancing. A watch keeps the
+ * view current, and `state` reports when it may be stale. Picking an instance needs no network
+ * round trip.
+ *
+ * @example
+ * ```ts
+ * const web = await client.discover('web').ready();
+ * const response = await web.run((instance, { signal }) => fetch(instance.url, { signal }));
+ * ```
+ */
 export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
   readonly service: string;
-  /** The last known instances; a lost connection never empties the list. */
+  /** The last known instances. Losing the connection to the cluster never empties this list. */
   readonly instances: readonly Instance[];
-  /** With `balancing.subset` those of `instances` that this client calls now; undefined: it calls all that can serve. */
+  /**
+   * The instances in this client's current subset if `balancing.subset` is set. Otherwise
+   * undefined, and all usable instances are called.
+   */
   readonly subset: readonly Instance[] | undefined;
   readonly revision: RevisionNumber;
   readonly state: DiscoveryState;
   /** Milliseconds since the view was last known to be current; 0 while LIVE. */
   readonly ageMs: number;
   /**
-   * Resolves once the view is known and at least `min` (default 1) instances are UP. Suspects do
-   * not count, although they may be picked: use `min: 0` to wait only for the list.
+   * Resolves once the instance list is loaded and at least `min` instances (default: 1) are UP.
+   * Suspects do not count, although they may be picked. Use `min: 0` to wait only for the list.
    */
   ready(options?: CallOptions & { readonly min?: number | undefined }): Promise<Discovery>;
-  /** Picks an instance. Its load is not counted. Throws NO_INSTANCE when none is UP. */
+  /**
+   * Picks an instance without tracking the request as in flight. Throws NO_INSTANCE if no instance
+   * is UP.
+   */
   pick(options?: PickOptions): Instance;
   /**
-   * Picks an instance for a request that the caller makes itself and reports. Throws NO_INSTANCE when none is UP,
-   * OVERLOADED when all are at their limits or excluded by breakers, or when the retry budget is used up.
+   * Picks an instance for a request that the caller sends itself and then reports on the returned
+   * handle. Throws NO_INSTANCE if no instance is UP. Throws OVERLOADED if all instances are at
+   * their limits or blocked by circuit breakers, or if the retry budget is exhausted.
    */
   acquire(options?: AcquireOptions): PickHandle;
   /**
-   * Leaves an instance out until the handle is disposed: for a caller that keeps connections of its own and cannot have one
-   * to it. When too few others are left it is picked all the same.
+   * Excludes an instance from picks until the returned handle is disposed. Use it if you manage
+   * your own connections and cannot connect to the instance. The instance may still be picked if
+   * too few others remain.
    */
   avoid(id: string): Disposable;
-  /** Calls `fn` with an instance, within the deadline; retries on another one where that is safe and the retry budget allows it. */
+  /**
+   * Picks an instance and calls `fn` with it. On failure, retries on another instance if that is
+   * safe and both the deadline and the retry budget allow it.
+   */
   run<T>(
     fn: (instance: Instance, context: RunContext) => Promise<T>,
     options?: RunOptions<T>,
   ): Promise<T>;
-  /** Settings of the service; undefined until known. */
+  /** The service settings, or undefined until they are loaded. */
   readonly settings: ServiceSettingsView | undefined;
+  /** Returns a plain-data snapshot of the view, for logs and tests. */
   describe(): DiscoveryDescription;
-  /** Calls the listener at every change of the view, and now if it is known. */
+  /**
+   * Calls the listener on every change of the view, and immediately if the view is already loaded.
+   */
   subscribe(listener: (set: InstanceSet) => void): Disposable;
-  /** Calls the listener when an instance is ejected for its errors, or used again. */
+  /** Calls the listener on health events, such as when an instance is ejected or readmitted. */
   watchHealth(listener: (event: HealthEvent) => void): Disposable;
-  /** Calls the listener at the end of each attempt of `run` and `acquire`, and when they find no instance. */
+  /**
+   * Calls the listener when an attempt of `run` or `acquire` completes or finds no usable instance.
+   */
   watchCalls(listener: (call: CallEvent) => void): Disposable;
+  /** Stops watching the service and releases the view's resources. */
   close(): Promise<void>;
 }

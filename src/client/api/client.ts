@@ -1,4 +1,4 @@
-/** The client, its sessions and its view of the members. Types only. */
+/** Public types for the client, its sessions and cluster member status. */
 import type { MemberInfo, StatusResponse } from '../../gen/index.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './calls.js';
@@ -8,69 +8,95 @@ import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
 import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
 import type { Value, ValueOptions } from './value.js';
 
-/** Options of `connect`. Each has a default that fits most programs. */
+/** Options for `connect`. The defaults suit most applications. */
 export interface ClientOptions {
-  /** Time limit of calls that give none. Default 5000. */
+  /** Default timeout in milliseconds for calls that do not set their own. Default: 5000. */
   readonly timeoutMs?: number | undefined;
-  /** Learn the other members from the cluster, so that one endpoint is enough. Default true. */
+  /**
+   * If true, the client discovers the other members from the cluster, so one endpoint is enough.
+   * Default: true.
+   */
   readonly learnMembers?: boolean | undefined;
-  /** Calls fail as soon as no endpoint answers, instead of at their deadline. Default false. */
+  /**
+   * If true, calls fail as soon as no endpoint is reachable instead of waiting until their
+   * deadline. Default: false.
+   */
   readonly failFast?: boolean | undefined;
   /** Name of this client in `rollcall sessions`. Default `<program> pid <pid> on <host>`. */
   readonly label?: string | undefined;
-  /** A path in front of all paths of the tree's calls, as ZooKeeper's chroot. Services are not below it: see `namespace`. */
+  /**
+   * Prefix for all node paths, like ZooKeeper's chroot. It does not apply to services; use
+   * `namespace` to isolate those.
+   */
   readonly root?: string | undefined;
   /**
-   * The part of the cluster that this client is in: nodes, services and sessions of others do not exist for it. Default:
-   * ROLLCALL_NAMESPACE, that of its token, or `default`.
+   * The namespace of this client. Nodes, services and sessions of other namespaces are invisible to
+   * it. Default: ROLLCALL_NAMESPACE, else the token's namespace, else `default`.
    */
   readonly namespace?: string | undefined;
-  /** Where this process runs: the zone of what it registers, and the zone that its balancers prefer. */
+  /**
+   * Location of this process. The zone is set on the instances that it registers, and its load
+   * balancers prefer that zone.
+   */
   readonly locality?: { readonly zone: string } | undefined;
-  /** Pauses between attempts to reach a member. */
+  /** Backoff between attempts to connect to a member. */
   readonly retry?: RetryPolicy | undefined;
+  /** TLS options for connections to members, or `false` to disable TLS. */
   readonly tls?: TlsOptions | false | undefined;
   /**
-   * Token of this client, as `rollcall access token create` prints it; it is sent with each call, without white space
-   * around it. A function is called for each call, and answers at once; while it fails, the former token is sent, and without one calls fail
-   * with UNAUTHENTICATED. Default: ROLLCALL_TOKEN, or the content of the file ROLLCALL_TOKEN_FILE, read again when it changes.
+   * Authentication token, as printed by `rollcall access token create`. It is trimmed and sent with
+   * each call. A function is invoked synchronously for each call; if it fails, the previous token
+   * is used, and without a previous token the call fails with UNAUTHENTICATED.
+   *
+   * Default: ROLLCALL_TOKEN, or the contents of the file named by ROLLCALL_TOKEN_FILE, which is
+   * reloaded when it changes.
    */
   readonly token?: string | (() => string | undefined) | undefined;
   /**
-   * The network keeps strangers away, so the token may be sent without TLS to members beyond this machine. Without it `connect` throws
-   * INVALID_ARGUMENT for their endpoints. Default: whether ROLLCALL_INSECURE is `true`.
+   * Allows sending the token without TLS to members on other hosts. Use it only on a trusted
+   * network. Without it, `connect` throws INVALID_ARGUMENT for such endpoints. Default: true if
+   * ROLLCALL_INSECURE is `true`.
    */
   readonly insecure?: boolean | undefined;
   /**
-   * Folder for the last known instances of each discovered service, so that this process can start while no member
-   * answers: `docs/guides/balancing.md`. Use one folder for each cluster. Default: none.
+   * Directory in which to cache the last known instances of each discovered service, so that this
+   * process can start while the cluster is unreachable (see `docs/guides/static-stability.md`). Use
+   * a separate directory for each cluster. Default: no disk cache.
    */
   readonly cacheDir?: string | undefined;
-  /** Told of trouble in the background. Default: none. */
+  /** Logger for errors and warnings from background activity. Default: no logging. */
   readonly logger?: ClientLogger | undefined;
-  /** Aborting it closes the client. */
+  /** Closes the client when aborted. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Pauses between attempts. */
+/** Exponential backoff between connection attempts. */
 export interface RetryPolicy {
-  /** Upper bound of the first pause; it doubles with each further one, with full jitter. Default 50. */
+  /**
+   * Upper bound of the first delay, in milliseconds. It doubles with each attempt, with full
+   * jitter. Default: 50.
+   */
   readonly initialMs?: number | undefined;
-  /** Longest pause. Default 2000. */
+  /** Maximum delay between attempts, in milliseconds. Default: 2000. */
   readonly maxMs?: number | undefined;
 }
 
-/** PEM text or bytes, or the path of a PEM file, which is read again for each new connection. */
+/**
+ * TLS options. `ca`, `certificate` and `key` each take PEM text, PEM bytes or the path of a PEM
+ * file. Files are reread for each new connection.
+ */
 export interface TlsOptions {
   /** CAs to trust. Default: those that Node.js trusts. */
   readonly ca?: string | Uint8Array | undefined;
+  /** Client certificate for mutual TLS. */
   readonly certificate?: string | Uint8Array | undefined;
+  /** Private key of the client certificate. */
   readonly key?: string | Uint8Array | undefined;
   /** Name to expect in the member's certificate. Default: the host of the endpoint. */
   readonly serverName?: string | undefined;
 }
 
-/** Where the SDK writes; without one it writes nothing. */
+/** Structured logger used by the SDK. Without a logger, the SDK logs nothing. */
 export interface ClientLogger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;
@@ -78,93 +104,123 @@ export interface ClientLogger {
   error(fields: object, message: string): void;
 }
 
-/** A client of a cluster. It connects at its first call, and reconnects by itself until it is closed. */
+/**
+ * A client for a Rollcall cluster. It connects on its first call and reconnects automatically until
+ * it is closed.
+ *
+ * @example
+ * ```ts
+ * await using client = connect();
+ * await client.register('web', 8080);
+ * const { instances } = await client.instances('web');
+ * ```
+ */
 export interface Client extends Tree, AsyncDisposable {
   readonly state: ClientState;
-  /** The present state, then every change; ends when the client is closed. */
+  /** Yields the current client state, followed by every change. Ends when the client is closed. */
   states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<ClientState>;
-  /** Resolves once a member answers. */
+  /** Resolves once the client is connected to a member. */
   ready(options?: CallOptions): Promise<Client>;
-  /** Deregisters, closes its sessions, ends every iterator. */
+  /** Closes the client: deregisters its instances, closes its sessions and ends all iterators. */
   close(): Promise<void>;
 
-  /** A session of its own, for ephemeral nodes. */
+  /** Opens a new session, which can own ephemeral nodes. */
   session(options?: SessionOptions): Promise<Session>;
+  /** Returns the distributed lock at `path`, without acquiring it. */
   lock(path: string): Lock;
+  /** Returns the distributed semaphore at `path`, without acquiring a permit. */
   semaphore(path: string, options: SemaphoreOptions): Semaphore;
+  /** Returns the leader election at `path`, without joining it. */
   election(path: string): Election;
 
+  /** Lists all services with their instance counts and health. */
   services(options?: CallOptions): Promise<readonly roll.ServiceSummary[]>;
-  /** The instances of a service, in the order of joining. */
+  /** Returns the instances of a service, in registration order. */
   instances(service: string, options?: roll.InstancesOptions): Promise<roll.InstanceList>;
-  /** Registers an instance and resolves. It stays registered until closed, replaced or deregistered. */
+  /**
+   * Registers an instance. It stays registered until the registration is closed, replaced or
+   * deregistered.
+   */
   register(
     service: string,
     target: roll.RegistrationTarget,
     options?: roll.RegisterOptions,
   ): Promise<roll.Registration>;
   /**
-   * Removes the registration of an id, or only the one with `incarnation`. With `actor` it is recorded in the audit as
-   * an operator's act.
+   * Deregisters an instance. If `incarnation` is given, only that incarnation is removed. If
+   * `actor` is given, the call is recorded in the audit log as an operator action.
    */
   deregister(
     service: string,
     id: string,
     options?: CallOptions & AuditInfo & { readonly incarnation?: number | undefined },
   ): Promise<DeleteResult>;
+  /** Opens a continuously updated, load-balancing view of a service's instances. */
   discover(service: string, options?: roll.DiscoverOptions): roll.Discovery;
   /**
-   * How calls went of late, by the word of all callers that use this SDK: of all services, or of one with its instances and minutes.
-   * Each caller says so every ten seconds.
+   * Returns recent call statistics, which every SDK client reports every ten seconds. Covers all
+   * services, or one service with per-instance and per-minute detail.
    */
   calls(service?: string, options?: CallsOptions): Promise<Calls>;
-  /** Every join, change and leave, in the order of their revisions. */
+  /** Streams every join, change and leave of a service's instances, in revision order. */
   watchInstances(
     service: string,
     options?: roll.WatchInstancesOptions,
   ): AsyncIterable<roll.InstanceEvent>;
 
-  /** The text of a node, kept current: configuration that changes while the program runs. */
+  /** Watches a node's data as text. Use it for configuration that changes at run time. */
   value(path: string): Value<string>;
-  /** The same, as the value that `parse` makes of the text. */
+  /** Watches a node's data and converts it with `options.parse`. */
   value<T>(path: string, options: ValueOptions<T>): Value<T>;
 
-  /** What the member that answers, or the one at `endpoint`, says of itself and the cluster. */
+  /** Returns the status of the connected member, or of the member at `options.endpoint`. */
   status(options?: MemberCallOptions): Promise<MemberStatusView>;
+  /** Lists the cluster members, as seen by the responding member. */
   members(options?: MemberCallOptions): Promise<readonly MemberSummary[]>;
-  /** Questions and acts of operators. */
+  /** Administrative operations for operators. */
   readonly admin: Admin;
-  /** What this client holds at this moment, for logs and tests. */
+  /**
+   * Returns a plain-data snapshot of the client's endpoints, sessions, registrations and watches,
+   * for logs and tests.
+   */
   describe(): ClientDescription;
 }
 
-/** Options of `session`. */
+/** Options for `Client.session`. */
 export interface SessionOptions {
-  /** The session ends when nothing is heard of it for so long: 2000 to 600000. Default 10000. */
+  /**
+   * Session timeout in milliseconds, from 2000 to 600000. The session expires if the cluster gets
+   * no heartbeat for this long. Default: 10000.
+   */
   readonly timeoutMs?: number | undefined;
-  /** The session ends this long after this process closed its connection or died. Default 0: only by its timeout. */
+  /**
+   * Disconnect grace period: the session ends this many milliseconds after this process closes its
+   * connection or dies. Default: 0 (only the timeout applies).
+   */
   readonly graceMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A session: its ephemeral nodes are removed when it ends. */
+/** A session with the cluster. Its ephemeral nodes are deleted when it ends. */
 export interface Session extends Tree, AsyncDisposable {
   readonly id: number;
   readonly timeoutMs: number;
   readonly state: SessionState;
   /** Aborts when the session is LOST or closed, with a RollcallError as its reason. */
   readonly signal: AbortSignal;
+  /** Yields the current session state, followed by every change. */
   states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<SessionState>;
+  /** Ends the session and deletes its ephemeral nodes. */
   close(): Promise<void>;
 }
 
-/** What a member says of itself and of the cluster. */
+/** The status of a member and its view of the cluster. */
 export interface MemberStatusView extends Omit<StatusResponse, 'leader'> {
-  /** Name of the leader it follows. */
+  /** Name of the current leader, or undefined if the member knows of none. */
   readonly leader: string | undefined;
-  /** The member that answered, HOST:PORT. */
+  /** Address of the responding member, as HOST:PORT. */
   readonly endpoint: string;
 }
 
-/** A member as the one that was asked sees it. */
+/** A cluster member, as seen by the responding member. */
 export type MemberSummary = MemberInfo;

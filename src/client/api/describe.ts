@@ -1,18 +1,24 @@
-/** What the SDK holds, in plain values for logs, tests and people, and how far it can be relied on at this moment. Types only. */
+/**
+ * Public types for the SDK's states and for its `describe()` methods, which return plain-data
+ * snapshots for logs, tests and debugging.
+ */
 import type { BreakerState, InstanceHealth } from './balancing.js';
 
-/** All that a client holds at this moment. */
+/** Snapshot of a client's endpoints, sessions, registrations, discovery views and watches. */
 export interface ClientDescription {
   readonly state: ClientState;
   readonly endpoints: readonly {
     readonly endpoint: string;
-    /** `current`: in use. `standby`: connected, in reserve. `idle`: not connected. `failing`: could not be reached lately. */
+    /**
+     * How the endpoint is used: `current` (active), `standby` (connected, in reserve), `idle` (not
+     * connected) or `failing` (recently unreachable).
+     */
     readonly use: 'current' | 'standby' | 'idle' | 'failing';
     readonly lastError: string | undefined;
   }[];
-  /** The highest revision seen. */
+  /** The highest revision that this client has seen. */
   readonly revision: number;
-  /** The history that this revision belongs to: it changes when the cluster is replaced or recovered. */
+  /** The cluster epoch of `revision`. It changes when the cluster is replaced or recovered. */
   readonly clusterEpoch: string;
   readonly sessions: readonly SessionDescription[];
   readonly registrations: readonly RegistrationDescription[];
@@ -28,62 +34,76 @@ export interface SessionDescription {
   readonly graceMs: number;
   /** Time since the cluster last confirmed the session. */
   readonly ageMs: number;
-  /** Changes sent and not answered. */
+  /** Number of writes that were sent and are still awaiting a response. */
   readonly pending: number;
 }
 
-/** A registration that this client keeps. */
+/** Snapshot of a registration that this client maintains. */
 export interface RegistrationDescription {
   readonly service: string;
   readonly id: string;
   readonly state: RegistrationState;
   readonly url: string;
-  /** Why this address was chosen, for people. */
+  /** Human-readable explanation of why this address was chosen. */
   readonly addressReason: string;
   readonly reason: string | undefined;
 }
 
-/** A view of a service that this client keeps. */
+/** Snapshot of one of this client's service discovery views. */
 export interface DiscoveryDescription {
   readonly service: string;
   readonly state: DiscoveryState;
   readonly ageMs: number;
   readonly revision: number;
   readonly balancer: string;
-  /** Breaker of the service as a whole. */
+  /** State of the circuit breaker for the whole service. */
   readonly breaker: BreakerState;
-  /** So few instances are healthy that all are used. */
+  /** True in panic mode: so few instances are healthy that unhealthy ones are used too. */
   readonly isPanic: boolean;
-  /** With `failover`: the id or role that is used now; otherwise empty. */
+  /**
+   * The active failover tier (an instance ID or role), or empty if `failover` is not configured.
+   */
   readonly tier: string;
   /** The instances, with their health as seen by this client. */
   readonly instances: readonly (InstanceHealth & {
     readonly url: string;
     readonly state: string;
-    /** It timed out or was restored from a backup. It may be called, but does not count as UP. */
+    /**
+     * True if the instance timed out or was restored from a backup. It may be called, but does not
+     * count as UP.
+     */
     readonly suspect: boolean;
   })[];
 }
 
-/** A watch that this client keeps. */
+/** Snapshot of one of this client's open watches. */
 export interface WatchDescription {
   readonly path: string;
   readonly scope: string;
   readonly revision: number;
   readonly isLive: boolean;
-  /** Events that the reader has not read yet. */
+  /** Number of buffered events that the consumer has not read yet. */
   readonly buffered: number;
 }
 
-/** IDLE until the first call; DEGRADED: was READY and is looking for a member again. */
+/**
+ * Connection state of a client. It is IDLE until the first call, and DEGRADED while it reconnects
+ * after having been READY.
+ */
 export type ClientState = 'IDLE' | 'CONNECTING' | 'READY' | 'DEGRADED' | 'CLOSED';
 
-/** SUSPENDED: no answer lately, the session may be gone. LOST: it is, for good. */
+/**
+ * State of a session. SUSPENDED means that the cluster has not responded recently and the session
+ * may have expired. LOST is final.
+ */
 export type SessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
 
 /**
- * REPLACED: another registration took the id. DEREGISTERED: someone removed it. Both are final; the
- * SDK does not fight back. SUSPENDED: registered, but the cluster has not answered lately.
+ * State of a registration.
+ *
+ * - SUSPENDED: registered, but the cluster has not responded recently.
+ * - REPLACED: another registration took over the ID. Final; the SDK does not re-register.
+ * - DEREGISTERED: an operator or another client removed the instance. Also final.
  */
 export type RegistrationState =
   | 'REGISTERING'
@@ -94,5 +114,8 @@ export type RegistrationState =
   | 'FAILED'
   | 'CLOSED';
 
-/** How far a view can be trusted. STALE keeps its list; CONFIRMED_EMPTY was read from a quorum. */
+/**
+ * Freshness of a discovery view. A STALE view keeps its last known list. CONFIRMED_EMPTY means that
+ * a quorum read found no instances.
+ */
 export type DiscoveryState = 'PENDING' | 'LIVE' | 'STALE' | 'CONFIRMED_EMPTY' | 'CLOSED';

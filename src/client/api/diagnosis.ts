@@ -1,4 +1,7 @@
-/** What each member says of the past and of itself. Types only. */
+/**
+ * Public types for per-member diagnostics: recent events, subscribers, slow requests and
+ * self-checks.
+ */
 import type * as wire from '../../gen/index.js';
 import type { ClusterEvent } from '../../model/cluster-events.js';
 import type { MemberDiagnostics } from '../../model/diagnostics.js';
@@ -22,62 +25,77 @@ export type {
 } from '../../model/diagnostics.js';
 export type { Caller, CallerState } from '../../model/subscribers.js';
 
-/** Of requests that took long. */
+/** Options for `Diagnosis.slowRequests`. */
 export interface SlowRequestsOptions extends MemberCallOptions {
-  /** Milliseconds since 1970; unset: all that is remembered. */
+  /** Returns only entries since this time, in Unix milliseconds. Default: all retained entries. */
   readonly since?: number | undefined;
 }
 
-/** Of the past. */
+/** Options for `Diagnosis.events`. */
 export interface EventsOptions extends SlowRequestsOptions {
-  /** "service/id": only the crowd in which this instance left last, which names it alone. */
+  /**
+   * If set ("service/id"), returns only the bulk change in which this instance last left, listing
+   * only that instance.
+   */
   readonly instance?: string | undefined;
 }
 
-/** Of callers. */
+/** Options for `Diagnosis.callers`. */
 export interface CallersOptions extends MemberCallOptions {
-  /** Unset: those of all services. */
+  /** Service whose clients to list. Default: all services. */
   readonly service?: string | undefined;
-  /** At most 1000, the default. */
+  /** Maximum number of clients to return. Default and maximum: 1000. */
   readonly limit?: number | undefined;
 }
 
-/** Who watches services through a member. */
+/** The clients that watch services through one member. */
 export interface MemberCallers {
   readonly member: string;
-  /** The worst off first. */
+  /** The clients, with stale and lagging ones first. */
   readonly callers: readonly Caller[];
-  /** Of all, also those left out. */
+  /** Client counts by state, including clients omitted because of `limit`. */
   readonly counts: Readonly<Record<CallerState, number>>;
 }
 
-/** Requests to a member that took long. */
+/** The slowest recent requests handled by one member. */
 export type MemberSlowRequests = wire.SlowRequestsResponse;
 
-/** Of large nodes. */
+/** Options for `Diagnosis.largestNodes`. */
 export interface LargestNodesOptions extends MemberCallOptions {
-  /** Of each kind: default 10, at most 100. */
+  /**
+   * Number of nodes to return in each list (by size and by child count), at most 100. Default: 10.
+   */
   readonly count?: number | undefined;
 }
 
 /** The largest nodes of the tree. */
 export type LargestNodes = wire.LargestNodesResponse;
 
-/** What a member remembers of the past. */
+/** The recent cluster events that one member has retained. */
 export interface MemberEvents extends Omit<wire.EventsResponse, 'events'> {
-  /** Oldest first. */
+  /** The events, oldest first. */
   readonly events: readonly ClusterEvent[];
 }
 
-/** Questions to one member: the one in use, or the one at `endpoint`. */
+/** Diagnostic queries for a single member: the connected one, or the one at `options.endpoint`. */
 export interface Diagnosis {
-  /** Changes of the leader, and instances that came or went together. */
+  /**
+   * Returns recent cluster events, such as leader changes and bulk registrations or
+   * deregistrations.
+   */
   events(options?: EventsOptions): Promise<MemberEvents>;
-  /** Connections of clients that watch services, and whether what they know is current. */
+  /** Lists the client connections that watch services, and whether each is up to date. */
   callers(options?: CallersOptions): Promise<MemberCallers>;
+  /** Returns the member's slowest requests of the last hour. */
   slowRequests(options?: SlowRequestsOptions): Promise<MemberSlowRequests>;
-  /** The member walks over the whole tree, which takes it a second for a million nodes. */
+  /**
+   * Returns the nodes with the most data and the most children. The member scans the entire tree,
+   * which takes about one second per million nodes.
+   */
   largestNodes(options?: LargestNodesOptions): Promise<LargestNodes>;
-  /** Its process, its machine and its way to the other members. It writes a little to its disk, and takes up to two seconds. */
+  /**
+   * Checks the member's process, host and connectivity to other members. Writes a little data to
+   * its disk and takes up to two seconds.
+   */
   diagnose(options?: MemberCallOptions): Promise<MemberDiagnostics>;
 }

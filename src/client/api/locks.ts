@@ -1,138 +1,199 @@
-/** Locks and elections over ordered ephemeral nodes, and ids that are unique without asking anybody. Types only. */
+/**
+ * Public types for distributed locks, semaphores and leader elections (built on sequential
+ * ephemeral nodes), and for locally generated unique IDs.
+ */
 import type { RollcallError } from '../../model/errors.js';
 import type { Bytes, CallOptions } from './tree.js';
 
-/** How long to wait for a lock or an election. */
+/** Options for waiting on a lock, semaphore or election. */
 export interface LockOptions {
   /**
-   * How long to wait; default: until the signal aborts, also through lost connections and rights. 0: fails with TIMEOUT at once
-   * when another holds it; the calls that find this out may take the client's timeout.
+   * How long to wait, in milliseconds. By default the call waits until `signal` aborts, even
+   * through lost connections and revoked permissions. With 0, it fails with TIMEOUT if the lock is
+   * already held; that check may take up to the client's timeout.
    */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A lock that is held; disposing releases it. */
+/** An acquired lock. Disposing it releases the lock. */
 export interface HeldLock extends AsyncDisposable {
   /**
-   * Aborts when the lock is no longer held: its session is LOST, somebody removed its node, or it was released
-   * (reason CLOSED). This comes before another can get the lock, unless somebody removed its node or session, or
-   * this process was suspended: then only the fencing token protects.
+   * Aborts when the lock is no longer held: its session is LOST, its node was deleted, or it was
+   * released (reason CLOSED). The abort happens before another client can acquire the lock, unless
+   * the node or session was removed externally or this process was suspended. In those cases only
+   * the fencing token protects the resource.
    */
   readonly signal: AbortSignal;
   /**
-   * A number that rises with every holder. A resource outside of Rollcall is safe only if it rejects tokens lower than
-   * the highest that it has seen.
+   * Fencing token that increases with each new holder. An external resource is safe only if it
+   * rejects tokens lower than the highest it has seen.
    */
   readonly fencingToken: number;
   /**
-   * Releases the lock, and resolves when others can get it; at once when it was lost. TIMEOUT with outcome `unknown`
-   * when the cluster does not confirm it within the client's timeout; the release goes on in the background.
+   * Releases the lock. Resolves once other clients can acquire it, or immediately if it was already
+   * lost. Rejects with TIMEOUT (outcome `unknown`) if the cluster does not confirm within the
+   * client's timeout; the release then continues in the background.
    */
   release(): Promise<void>;
 }
 
 /**
- * First come, first served. Not re-entrant: who holds it and asks again waits for itself. All locks of a
- * client share a session without disconnect grace.
+ * A fair (FIFO) distributed lock. It is not reentrant: a holder that acquires it again deadlocks.
+ * All locks of a client share one session, which has no disconnect grace period.
+ *
+ * @example
+ * ```ts
+ * await client.lock('/locks/billing').run(async ({ signal, fencingToken }) => {
+ *   await writeInvoices({ signal, fencingToken });
+ * });
+ * ```
  */
 export interface Lock {
   readonly path: string;
-  /** Why those who wait for it are not let back in line now; they go on asking. */
+  /**
+   * The error that currently prevents waiters from rejoining the lock's queue, if any. They keep
+   * retrying.
+   */
   readonly error: RollcallError | undefined;
-  /** DENIED when it may not stand in line at all. */
+  /**
+   * Waits for the lock and acquires it. Fails with DENIED if the client lacks permission to join
+   * the queue.
+   */
   acquire(options?: LockOptions): Promise<HeldLock>;
-  /** Runs `fn` while the lock is held, and releases it afterwards, also when `fn` throws. */
+  /** Acquires the lock, runs `fn`, and releases the lock afterwards, even if `fn` throws. */
   run<T>(
     fn: (held: Omit<HeldLock, 'release' | typeof Symbol.asyncDispose>) => Promise<T>,
     options?: LockOptions,
   ): Promise<T>;
 }
 
-/** A place at a semaphore; disposing releases it. */
+/** An acquired semaphore permit. Disposing it releases the permit. */
 export type Permit = Omit<HeldLock, 'fencingToken'>;
 
 /**
- * A lock for a few holders at a time: the first `limit` in line hold it. There is no fencing token: a store that refuses lower ones would
- * refuse rightful holders.
+ * A fair distributed semaphore: the first `limit` clients in the queue hold a permit. Permits have
+ * no fencing token, because a store that rejects lower tokens would reject valid concurrent
+ * holders.
  */
 export interface Semaphore {
   readonly path: string;
   readonly limit: number;
-  /** Why those who wait for it are not let back in line now; they go on asking. */
+  /**
+   * The error that currently prevents waiters from rejoining the semaphore's queue, if any. They
+   * keep retrying.
+   */
   readonly error: RollcallError | undefined;
-  /** DENIED when it may not stand in line at all; INVALID_ARGUMENT when others use the path with another limit. */
+  /**
+   * Waits for a permit and acquires it. Fails with DENIED if the client lacks permission to join
+   * the queue, and with INVALID_ARGUMENT if other clients use the path with a different limit.
+   */
   acquire(options?: LockOptions): Promise<Permit>;
-  /** Runs `fn` while it has a place, and gives that back afterwards, also when `fn` throws. */
+  /** Acquires a permit, runs `fn`, and releases the permit afterwards, even if `fn` throws. */
   run<T>(fn: (held: Pick<Permit, 'signal'>) => Promise<T>, options?: LockOptions): Promise<T>;
 }
 
-/** Options of a semaphore. */
+/** Options for `Client.semaphore`. */
 export interface SemaphoreOptions {
-  /** How many may hold it at once, from 1 to 1000: the same for everybody who uses the path. */
+  /**
+   * Maximum number of concurrent holders, from 1 to 1000. All clients that use the path must pass
+   * the same limit.
+   */
   readonly limit: number;
 }
 
-/** Leadership, until it is resigned or lost; disposing resigns. */
+/** Handle for a won election, valid until leadership is resigned or lost. Disposing it resigns. */
 export interface Leadership extends AsyncDisposable {
-  /** Aborts when leadership is lost or resigned, as the signal of a lock does. */
+  /** Aborts when leadership is lost or resigned, with the same guarantees as `HeldLock.signal`. */
   readonly signal: AbortSignal;
+  /** Fencing token that increases with each new leader. */
   readonly fencingToken: number;
-  /** Changes what observers see. */
+  /** Updates the leader's published value, which observers of the election receive. */
   set(value: Bytes, options?: CallOptions): Promise<void>;
+  /** Gives up leadership, so that the next candidate is elected. */
   resign(): Promise<void>;
 }
 
-/** What `run` gives to its function: leadership ends with that function, so it cannot be resigned. */
+/**
+ * Context that `Election.run` passes to its callback. It has no `resign`, because leadership ends
+ * when the callback returns.
+ */
 export type LeaderContext = Omit<Leadership, 'resign' | typeof Symbol.asyncDispose>;
 
-/** Options of `run` of an election. */
+/** Options for `Election.run`. */
 export interface ElectionRunOptions {
-  /** What observers see of this candidate. Default: the client's label. */
+  /** Value that observers see while this candidate is the leader. Default: the client's label. */
   readonly value?: Bytes | undefined;
-  /** Aborting it ends the wait, or aborts the signal of `fn`. */
+  /**
+   * Aborting this signal cancels the campaign or, once elected, aborts the signal passed to `fn`.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The present leader, with the value that it set. */
+/** The current leader of an election, with its published value. */
 export interface Leader {
   readonly value: Uint8Array;
   readonly fencingToken: number;
 }
 
-/** An election: one leader at a time; the others wait in the order in which they came. */
+/**
+ * A leader election. There is one leader at a time, and the other candidates wait in FIFO order.
+ *
+ * @example
+ * ```ts
+ * await client.election('/elections/scheduler').run(({ signal }) => schedule(signal));
+ * ```
+ */
 export interface Election {
   readonly path: string;
-  /** Why `run`, `observe`, and who has stood in line before are not let in now; they go on asking. */
+  /**
+   * The error that currently blocks `run`, `observe` or candidates rejoining the queue, if any.
+   * They keep retrying.
+   */
   readonly error: RollcallError | undefined;
-  /** Resolves when elected. DENIED when it may not stand in line at all. */
+  /**
+   * Joins the election and resolves when elected. Fails with DENIED if the client lacks permission
+   * to join.
+   */
   campaign(value: Bytes, options?: LockOptions): Promise<Leadership>;
   /**
-   * Runs `fn` when elected. When leadership is lost the signal of `fn` aborts: end then, and `run` takes part in the
-   * election again. When `fn` ends while it leads, `run` resigns and ends with its result or error.
+   * Runs `fn` when elected. If leadership is lost, the signal passed to `fn` aborts; `fn` should
+   * then return, and `run` campaigns again. If `fn` finishes while still leader, `run` resigns and
+   * settles with its result or error.
    */
   run<T>(fn: (led: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
-  /** undefined: nobody leads. */
+  /** Returns the current leader, or undefined if there is none. */
   leader(options?: CallOptions): Promise<Leader | undefined>;
-  /** The present leader, then every change; undefined while there is none. */
+  /**
+   * Yields the current leader, followed by every change. Yields undefined while there is no leader.
+   */
   observe(options?: Pick<CallOptions, 'signal'>): AsyncIterable<Leader | undefined>;
 }
 
-/** Options of `ids`. */
+/** Options for `ids`, the unique ID generator. */
 export interface IdsOptions {
   /**
-   * 64 (default): `bigint`, from up to 1024 processes, 4096 in a millisecond each. 53: fits into a JavaScript number, from up to 64
-   * processes, 64 in a millisecond each.
+   * Size of the IDs in bits. 64 (the default) produces `bigint` IDs and supports 1024 processes
+   * with 4096 IDs per millisecond each. 53 fits a JavaScript number and supports 64 processes with
+   * 64 IDs per millisecond each.
    */
   readonly bits?: 64 | 53 | undefined;
 }
 
-/** Makes ids. Disposing closes it. */
+/** A Snowflake-style generator of unique IDs. Disposing it closes it. */
 export interface Ids<Id> extends AsyncDisposable {
-  /** Above all that this process has made of the same name. Throws UNAVAILABLE when no member has answered for 30 to 60 s. */
+  /**
+   * Returns the next ID, which is greater than all IDs that this process has generated under the
+   * same name. Throws UNAVAILABLE if no member has responded for 30 to 60 seconds.
+   */
   next(): Id;
-  /** The next one as 13 characters, which sort as the numbers do: for JSON and addresses. */
+  /**
+   * Returns the next ID as a 13-character string that sorts like the number. Suitable for JSON and
+   * URLs.
+   */
   text(): string;
-  /** Another process may use this one's part of the numbers at once. */
+  /**
+   * Closes the generator and releases its worker ID, which another process may reuse immediately.
+   */
   close(): Promise<void>;
 }

@@ -1,153 +1,189 @@
-/** Calls on nodes and watches over them: what the client and its sessions share. Types only. */
+/** Public types for node operations and watches, shared by the client and its sessions. */
 
 import type { NodeChange } from '../../catalog/service-view.js';
 import type { Replacement as End, NodeVersion as Past } from '../../gen/index.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../model/node.js';
 
-/** Text is sent as UTF-8. */
+/** Node data. Strings are encoded as UTF-8. */
 export type Bytes = Uint8Array | string;
 
-/** Number of a committed change. Later changes have higher ones; below 2^53. */
+/** Revision of a committed change. Revisions increase monotonically and stay below 2^53. */
 export type RevisionNumber = number;
 
 /**
- * Whose revisions those are: one word for a cluster from its founding, or its last recovery, on. Revisions of two
- * histories are never to be compared. Unset or empty when the members are too old to say.
+ * Opaque ID of a cluster epoch, which starts when the cluster is bootstrapped or recovered.
+ * Revisions from different epochs must never be compared. Unset or empty if the members are too old
+ * to report it.
  */
 export type ClusterEpoch = string;
 
-/** `session` reads are local, and never behind what this session has seen. */
+/**
+ * Read consistency level. `linearizable` reads reflect all completed writes. `session` reads are
+ * served from the member's local state, but are never older than what this session has already
+ * seen.
+ */
 export type Consistency = 'linearizable' | 'session';
 
-/** Options of every call. */
+/** Options accepted by every call. */
 export interface CallOptions {
+  /** Cancels the call when aborted. */
   readonly signal?: AbortSignal | undefined;
-  /** Time limit: the call ends by then, with a result or an error. */
+  /** Timeout in milliseconds. The call resolves or rejects within this time. */
   readonly timeoutMs?: number | undefined;
-  /** Reads only. Default `linearizable`. */
+  /** Consistency level, for reads only. Default: `linearizable`. */
   readonly consistency?: Consistency | undefined;
 }
 
-/** For calls to one member. */
+/** Options for calls that target a specific member. */
 export interface MemberCallOptions extends CallOptions {
-  /** HOST:PORT of the member to ask. */
+  /** Address of the member to send the call to, as HOST:PORT. */
   readonly endpoint?: string | undefined;
-  /** Name of the member that is to answer. Whoever is asked asks that one, so it need not be reached from here. */
+  /**
+   * Name of the member that should respond. The connected member forwards the request, so the
+   * target need not be reachable from this client.
+   */
   readonly member?: string | undefined;
 }
 
-/** Options of `list`. */
+/** Options for `Tree.list`. */
 export interface ListOptions extends CallOptions {
-  /** Begins behind this name: `next` of the page before. */
+  /** Pagination cursor: the `next` of the previous page. Listing starts after this name. */
   readonly after?: string | undefined;
   /** Nodes per page, at most 1000. */
   readonly limit?: number | undefined;
+  /** If true, includes each node's data. */
   readonly withData?: boolean | undefined;
-  /** The node itself and everything below, parents first; `after` is then a path. */
+  /**
+   * If true, lists the node itself and all of its descendants, parents first. `after` is then a
+   * path.
+   */
   readonly recursive?: boolean | undefined;
 }
 
 /** One page of the children of a node. */
 export interface Listing {
-  /** By name. Without `withData` their data is empty. */
+  /** The nodes, sorted by name. Their data is empty unless `withData` is set. */
   readonly nodes: readonly TreeNode[];
   readonly revision: RevisionNumber;
-  /** If set, more children follow: pass it as `after`. Pages may be of different revisions. */
+  /**
+   * Cursor to pass as `after` for the next page, or undefined on the last page. Pages may be read
+   * at different revisions.
+   */
   readonly next: string | undefined;
 }
 
-/** Options of `create`. */
+/** Options for `Tree.create`. */
 export interface CreateOptions extends CallOptions {
-  /** Default `persistent`; a session's own nodes are `ephemeral`. */
+  /**
+   * Kind of node. Default: `persistent`. Use `ephemeral` for a node that is owned by the session.
+   */
   readonly kind?: NodeKind | undefined;
-  /** Appends a number of ten digits to the name; it rises with each node created there. */
+  /**
+   * If true, appends a ten-digit sequence number to the name. It increases with each node created
+   * under the same parent.
+   */
   readonly sequential?: boolean | undefined;
+  /** Time to live of a `ttl` node, in milliseconds. */
   readonly ttlMs?: number | undefined;
-  /** Access list. Default: everyone may do everything. */
+  /** The node's access control list (ACL). By default all clients have all permissions. */
   readonly acl?: readonly AclEntry[] | undefined;
-  /** Creates missing parents as persistent nodes. Otherwise they are an error, NO_PARENT. */
+  /**
+   * If true, creates missing parents as persistent nodes. Otherwise a missing parent fails with
+   * NO_PARENT.
+   */
   readonly parents?: boolean | undefined;
 }
 
-/** Options of changes that may require a version. */
+/** Options for writes that support compare-and-set on the node's version. */
 export interface VersionOptions extends CallOptions {
-  /** Only when the node has this version; otherwise BAD_VERSION. */
+  /** Expected version of the node. If it does not match, the write fails with BAD_VERSION. */
   readonly version?: number | undefined;
 }
 
-/** Options of `delete`. */
+/** Options for `Tree.delete`. */
 export interface DeleteOptions extends VersionOptions, AuditInfo {
-  /** For the history of what goes. Default: nobody says. */
+  /** Actor recorded in the value history of the deleted nodes. Default: none. */
   readonly actor?: string | undefined;
-  /** Deletes everything below it too, at one revision. Cannot be combined with `version`. */
+  /** If true, deletes the whole subtree at one revision. Cannot be combined with `version`. */
   readonly recursive?: boolean | undefined;
 }
 
-/** A node that was changed. */
+/** Result of a write: the node's new metadata and the revision of the change. */
 export interface SetResult {
   readonly stat: NodeStat;
   readonly revision: RevisionNumber;
 }
 
-/** A node that was created: its path, with the number it got if it is sequential. */
+/** Result of `Tree.create`. */
 export interface CreateResult extends SetResult {
-  /** With the sequence suffix. */
+  /** Path of the created node, including any sequence suffix. */
   readonly path: string;
 }
 
-/** A change that removed something. */
+/** Result of a delete: the revision at which it was applied. */
 export interface DeleteResult {
   readonly revision: RevisionNumber;
 }
 
-/** A delete, and how many nodes it removed. */
+/** Result of a delete that may remove several nodes. */
 export interface TreeDeleteResult extends DeleteResult {
-  /** How many nodes were deleted. */
+  /** Number of nodes deleted. */
   readonly nodes: number;
 }
 
-/** The access list of a node. */
+/** A node's access control list (ACL), with its metadata. */
 export interface AclResult extends SetResult {
   readonly acl: readonly AclEntry[];
 }
 
-/** A value that a node has, or had until another took its place or the node went. */
+/** One entry in a node's value history: its current value, or one that was replaced or deleted. */
 export type NodeVersion = Past;
 
-/** How a value ended. */
+/** Describes the change that replaced or deleted a value. */
 export type Replacement = End;
 
-/** Options of `transact`. */
+/** Options for `Tree.transact`. */
 export interface TransactOptions extends CallOptions, AuditInfo {
-  /** For the history of the values that it ends and writes. Default: nobody says. */
+  /**
+   * Actor recorded in the value history of the nodes that the transaction changes. Default: none.
+   */
   readonly actor?: string | undefined;
 }
 
-/** All stated conditions must hold. */
+/** Preconditions on a node in a transaction. Every condition that is set must hold. */
 export interface GuardConditions {
   readonly exists?: boolean | undefined;
   readonly version?: number | undefined;
   readonly createRevision?: RevisionNumber | undefined;
   readonly modifyRevision?: RevisionNumber | undefined;
-  /** Session id of the owner. */
+  /** Requires the node to be owned by the session with this ID. */
   readonly owner?: number | undefined;
-  /** Exactly this data. */
+  /** Requires the node's data to equal this value. */
   readonly data?: Bytes | undefined;
-  /** Of its list of children. */
+  /** Requires the node's list of children to have last changed at this revision. */
   readonly childrenRevision?: RevisionNumber | undefined;
 }
 
-/** What a node counted elsewhere, as in its `stat`. */
+/**
+ * Minimum values for a node's `stat` counters, used when importing the node from another cluster.
+ */
 export interface NodeCounters {
-  /** Changes of the data. */
+  /** Minimum data version (the number of changes to the node's data). */
   readonly version?: number | undefined;
-  /** Creates below it, ever: the next number of a sequential name. At most ten digits. */
+  /**
+   * Minimum number of children ever created, which is also the next sequence suffix. At most ten
+   * digits.
+   */
   readonly createCount?: number | undefined;
 }
 
-/** Collects what one transaction does; nothing is sent before `build` returns. */
+/**
+ * Builder for the guards and operations of a transaction. Nothing is sent until the `build`
+ * callback returns.
+ */
 export interface Transaction {
+  /** Adds a guard. The transaction fails unless the node at `path` meets the conditions. */
   check(path: string, conditions: GuardConditions): this;
   create(
     path: string,
@@ -156,70 +192,91 @@ export interface Transaction {
   ): this;
   set(path: string, data: Bytes | null, options?: Pick<VersionOptions, 'version'>): this;
   delete(path: string, options?: Pick<VersionOptions, 'version'>): this;
-  /** For nodes copied from another cluster: raises these numbers of a node; it never lowers one. */
+  /**
+   * Raises a node's counters to at least the given values; it never lowers them. Used for nodes
+   * copied from another cluster.
+   */
   advanceCounters(path: string, numbers: NodeCounters): this;
 }
 
-/** What one operation of a transaction did. */
+/** Result of one operation in a transaction. */
 export type TransactionStep =
   | { readonly type: 'create'; readonly path: string; readonly stat: NodeStat }
   | { readonly type: 'set'; readonly stat: NodeStat }
   | { readonly type: 'delete' };
 
-/** A transaction that was applied. */
+/** Result of a committed transaction. */
 export interface TransactionResult {
-  /** One for each operation, in their order. */
+  /** One result for each operation, in the same order. */
   readonly results: readonly TransactionStep[];
   readonly revision: RevisionNumber;
 }
 
-/** The calls on nodes, shared by the client and its sessions. */
+/** Node operations, shared by the client and its sessions. */
 export interface Tree {
-  /** undefined when there is no such node. */
+  /** Returns the node at `path`, or undefined if it does not exist. */
   get(path: string, options?: CallOptions): Promise<TreeNode | undefined>;
+  /** Returns one page of a node's children, or of its whole subtree if `recursive` is set. */
   list(path: string, options?: ListOptions): Promise<Listing>;
-  /** `data` null: no data, which ZooKeeper's clients tell from empty data. It is read as empty, with `isNull`. */
+  /**
+   * Creates a node. Pass `data: null` to store null data, which ZooKeeper clients distinguish from
+   * empty data; it is read back as empty with `isNull` set.
+   */
   create(path: string, data?: Bytes | null, options?: CreateOptions): Promise<CreateResult>;
-  /** Replaces the data of a node. NO_NODE when there is none. */
+  /** Replaces the data of a node. Fails with NO_NODE if the node does not exist. */
   set(path: string, data: Bytes | null, options?: VersionOptions): Promise<SetResult>;
-  /** Replaces the data of a node, or creates it with missing parents. */
+  /** Replaces the data of a node, creating the node and any missing parents if necessary. */
   put(path: string, data: Bytes, options?: CallOptions): Promise<SetResult>;
+  /** Deletes a node, or its whole subtree if `recursive` is set. */
   delete(path: string, options?: DeleteOptions): Promise<TreeDeleteResult>;
-  /** undefined when there is no such node. */
+  /** Returns a node's ACL, or undefined if the node does not exist. */
   acl(path: string, options?: CallOptions): Promise<AclResult | undefined>;
-  /** Replaces a node's access list; `version` is that of the list. */
+  /**
+   * Replaces a node's ACL. `options.version` is compared with the ACL version, not the data
+   * version.
+   */
   setAcl(path: string, acl: readonly AclEntry[], options?: VersionOptions): Promise<SetResult>;
   /**
-   * What stands at a path and stood there, the latest first; it outlives the node. Kept is what stood for ten seconds or was ended by
-   * somebody else: at most 20 values and 256 KiB of a path, none of ephemeral, sequential and ttl nodes, nor of services.
+   * Returns the current and previous values of a path, newest first, even after the node is
+   * deleted. A value is retained if it was current for at least ten seconds or was replaced by a
+   * different writer, up to 20 values and 256 KiB per path. Ephemeral, sequential and TTL nodes and
+   * services have no value history.
    */
   history(path: string, options?: CallOptions): Promise<readonly NodeVersion[]>;
+  /** Runs the guards and operations added by `build` atomically, at one revision. */
   transact(build: (t: Transaction) => void, options?: TransactOptions): Promise<TransactionResult>;
+  /** Watches a node, its children or its subtree for changes. */
   watch(path: string, options?: WatchOptions): Watch;
 }
 
-/** What a watch sees: the node, the node and its children, or all under it. */
+/** Scope of a watch: the node only, the node and its children, or the whole subtree. */
 export type WatchScopeName = 'node' | 'children' | 'subtree';
 
-/** Options of `watch`. */
+/** Options for `Tree.watch`. */
 export interface WatchOptions {
-  /** Default `node`. */
+  /** Which nodes to watch. Default: `node`. */
   readonly scope?: WatchScopeName | undefined;
-  /** `snapshot` (default): the present nodes, then changes. `now`: only changes from now on. A number: every change after that revision. */
+  /**
+   * Where the watch starts: `snapshot` (the default) delivers the current nodes and then changes,
+   * `now` delivers only future changes, and a revision delivers every change after it.
+   */
   readonly from?: 'snapshot' | 'now' | RevisionNumber | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** How many events are kept for a slow reader. Default 1024. */
+  /** Maximum number of events buffered for a slow consumer. Default: 1024. */
   readonly buffer?: number | undefined;
-  /** When the buffer is full: `resync` (default) starts again with a marked snapshot, `fail` ends with OVERLOADED. */
+  /**
+   * Behavior when the buffer is full: `resync` (the default) restarts with a resync snapshot, and
+   * `fail` ends the watch with OVERLOADED.
+   */
   readonly onOverflow?: 'resync' | 'fail' | undefined;
 }
 
-/** One change that a watch saw. */
+/** A change to one node, as delivered by a watch. */
 export type TreeChange = NodeChange;
 
-/** What a watch tells: what is there, what changed, and whether that is all. */
+/** An event delivered by a watch: a snapshot, a set of changes, or a change in staleness. */
 export type WatchEvent =
-  /** `resync`: it replaces what was missed. */
+  /** The nodes in scope. If `resync` is set, the snapshot replaces events that were missed. */
   | {
       readonly type: 'snapshot';
       readonly revision: RevisionNumber;
@@ -227,36 +284,50 @@ export type WatchEvent =
       readonly resync: boolean;
       readonly clusterEpoch?: ClusterEpoch | undefined;
     }
-  /** All changes of one revision; in order, none missed or repeated. */
+  /** All changes of one revision. Revisions are delivered in order, without gaps or duplicates. */
   | {
       readonly type: 'change';
       readonly revision: RevisionNumber;
       readonly changes: readonly TreeChange[];
     }
-  /** What was shown may be old: the member or its leader has not been heard of for `ageMs`. */
+  /**
+   * The delivered data may be stale, because there has been no contact with the member or its
+   * leader for `ageMs`.
+   */
   | { readonly type: 'stale'; readonly ageMs: number }
   /** Everything up to `revision` has been delivered, and a leader is confirmed. */
   | { readonly type: 'live'; readonly revision: RevisionNumber };
 
-/** A stream of events. Nothing is missed, or a marked snapshot says that something was. */
+/**
+ * A stream of watch events. Changes are never dropped silently: if any are missed, a resync
+ * snapshot follows.
+ *
+ * @example
+ * ```ts
+ * for await (const event of client.watch('/config', { scope: 'subtree' })) {
+ *   if (event.type === 'change') console.log(event.revision, event.changes);
+ * }
+ * ```
+ */
 export interface Watch extends AsyncIterable<WatchEvent>, AsyncDisposable {
   /**
-   * Instead of iterating: called for every event, in order, until disposed, which closes the watch.
-   * `ended` is called once, with the reason when it could not go on. One reader at a time.
+   * Callback alternative to iterating. Calls `listener` for every event in order; disposing the
+   * result closes the watch. `onEnd` is called once when the watch ends, with the error if it
+   * failed. A watch supports only one consumer at a time.
    */
   subscribe(
     listener: (event: WatchEvent) => void,
     ended?: (error: RollcallError | undefined) => void,
   ): Disposable;
-  /** Everything up to this revision was received. */
+  /** The revision up to which all events have been received. */
   readonly revision: RevisionNumber;
   readonly isLive: boolean;
   close(): Promise<void>;
 }
 
-/** Who acts and why: kept in the audit. */
+/** Actor and reason to record in the audit log. */
 export interface AuditInfo {
-  /** Default: user and host of this process. */
+  /** Name of the actor. Default: the user and host of this process. */
   readonly actor?: string | undefined;
   readonly reason?: string | undefined;
 }

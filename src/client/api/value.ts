@@ -1,32 +1,48 @@
-/** The value of one node, followed: configuration, a flag, a limit. Types only. */
+/**
+ * Public types for watching the value of a single node, such as configuration, a feature flag or a
+ * limit.
+ */
 import type { RollcallError } from '../../model/errors.js';
 import type { DiscoveryState } from './describe.js';
 import type { CallOptions, RevisionNumber } from './tree.js';
 
-/** Options of `value`. */
+/** Options for `Client.value`. */
 export interface ValueOptions<T> {
   /**
-   * Makes a value of the node's text, and throws when it is none: `JSON.parse`, or a schema's parser over it.
-   * Default: the text itself.
+   * Converts the node's text to a value and throws if it is invalid, for example `JSON.parse` or a
+   * schema parser. By default the text is returned unchanged.
    */
   readonly parse?: ((text: string) => T) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What is known of a value at one moment. */
+/** The state of a watched value at one point in time. */
 export interface ValueSnapshot<T> {
-  /** undefined when there is no such node, or when nothing is known yet: see `state`. */
+  /**
+   * The value, or undefined if the node does not exist or is not loaded yet. Use `state` to
+   * distinguish the two.
+   */
   readonly value: T | undefined;
-  /** Revision of the change that set it. */
+  /** Revision of the change that set the value. */
   readonly revision: RevisionNumber;
   readonly state: DiscoveryState;
-  /** Why `parse` refused the present data, or why this client may not read it now; `value` is then the last valid one. */
+  /**
+   * The error if `parse` rejected the current data or this client may not read the node. `value`
+   * then holds the last valid value.
+   */
   readonly error: RollcallError | undefined;
 }
 
 /**
- * A value in memory, always current or known not to be. The last known one is kept through every loss of
- * connection; it is undefined only when the log or a quorum says that there is none (CONFIRMED_EMPTY).
+ * A node's value, cached in memory and kept current by a watch; `state` reports when it may be
+ * stale. The last known value survives connection loss. It becomes undefined only when a committed
+ * delete or a quorum read confirms that the node is absent (CONFIRMED_EMPTY).
+ *
+ * @example
+ * ```ts
+ * const limit = await client.value('/config/web/limit', { parse: Number }).ready();
+ * console.log(limit.value);
+ * ```
  */
 export interface Value<T>
   extends ValueSnapshot<T>,
@@ -35,9 +51,15 @@ export interface Value<T>
   readonly path: string;
   /** Milliseconds since the value was last known to be current; 0 while it is. */
   readonly ageMs: number;
-  /** Resolves once the value is known, or that there is no such node. Rejects when `parse` refuses the first data. */
+  /**
+   * Resolves once the value is loaded or the node is known not to exist. Rejects if `parse` rejects
+   * the initial data.
+   */
   ready(options?: CallOptions): Promise<Value<T>>;
-  /** Calls the listener at every change of the value or its state, and now if it is known. */
+  /**
+   * Calls the listener on every change of the value or its state, and immediately if the value is
+   * already loaded.
+   */
   subscribe(listener: (snapshot: ValueSnapshot<T>) => void): Disposable;
   close(): Promise<void>;
 }

@@ -1,15 +1,18 @@
 /**
- * The interfaces of client-side balancing: what may be picked goes in, an immutable picker comes out. A
- * policy keeps what must survive from one picker to the next; a picker only chooses. Zones, slow start,
- * health and panic are decided before: a policy sees no more than picks and their weights. Pure: randomness
- * and time are passed in.
+ * Interfaces for client-side load balancing. A policy takes a list of weighted endpoints and
+ * returns an immutable picker. The policy holds any state that must outlive a picker; the picker
+ * only selects. Zones, slow start, health and panic mode are applied earlier, so a policy sees only
+ * endpoints and weights. Randomness and time are injected.
  */
 
 import type { Random } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
 import type { Load } from './loads.js';
 
-/** What may be picked. `weight`: effective and finite, > 0 unless all are 0. */
+/**
+ * An instance that a picker can select, with its load. `weight` is the finite effective weight,
+ * which is positive unless all weights are 0.
+ */
 export interface Pick {
   readonly instance: Instance;
   readonly load: Load;
@@ -17,27 +20,33 @@ export interface Pick {
 }
 
 export interface PickRequest {
-  /** Ids not to pick. */
+  /** IDs of instances to exclude from the pick. */
   readonly exclude?: readonly string[] | undefined;
-  /** Only `ring-hash` and `rendezvous` use it: equal keys go to the same instance. */
+  /**
+   * Hash key for `ring-hash` and `rendezvous`, which send equal keys to the same instance. Other
+   * policies ignore it.
+   */
   readonly key?: string | undefined;
 }
 
 export interface Picker {
-  /** undefined when nothing is left to pick. */
+  /** Selects an endpoint, or returns undefined if none is eligible. */
   pick(request?: PickRequest): Pick | undefined;
 }
 
 export interface Policy {
-  /** `picks`: in the order of joining. The picker before it is not used any more. */
+  /**
+   * Builds a picker for the endpoints, which are in registration order. The previous picker must no
+   * longer be used.
+   */
   picker(picks: readonly Pick[]): Picker;
 }
 
 export interface PolicyTerms {
   readonly random: Random;
-  /** Monotonic. */
+  /** Returns the current monotonic time in milliseconds. */
   readonly nowMs: () => number;
-  /** Per cent of the mean load; Infinity: not bounded. */
+  /** Maximum load of an instance as a percentage of the mean load, or Infinity for no bound. */
   readonly boundedLoad: number;
 }
 

@@ -1,7 +1,8 @@
 /**
- * The client's own layers over the endpoints that `route` has selected: first the active failover
- * group, then its usable endpoints (all of them in panic mode), then those of the local zone. No
- * layer looks at an instance's state. One pass over the list for each layer; pure.
+ * Candidate selection: narrows the endpoints returned by `route` before the balancing policy sees
+ * them. It selects the active failover group, then that group's usable endpoints (all of them in
+ * panic mode), then those in the local zone. No stage looks at an instance's state. Each stage is a
+ * pure, single pass over the list.
  */
 import { type Instance, isHealthy } from '../../model/instance.js';
 import type { Pick as Choice } from './balancer.js';
@@ -14,23 +15,32 @@ export type LayerTerms = Pick<
 >;
 
 export interface Layered {
-  /** With weights that make the shares of the zones. */
+  /** The selected endpoints, with weights scaled to give each zone its share of traffic. */
   readonly picks: readonly Choice[];
-  /** Fit, but far: for a retry that may have none of the picks. */
+  /**
+   * Usable fallback endpoints, such as those in remote zones, for retries that exclude all selected
+   * endpoints.
+   */
   readonly spare: readonly Choice[];
-  /** For what is tried again: those of the picks that are known to be well, and of the spare, too, when some are not. */
+  /**
+   * Endpoints for retries: the healthy selected endpoints, plus the healthy fallbacks if some
+   * selected ones are unhealthy.
+   */
   readonly well: readonly Choice[];
-  /** Whom calls go to while nothing fails: the picks, and with those that are tried out the ones that take the rest. */
+  /**
+   * Endpoints that receive traffic in normal operation. While half-open endpoints are probed, this
+   * includes both them and the endpoints that take the remaining calls.
+   */
   readonly called: readonly Choice[];
-  /** So few are fit that others are used as well. */
+  /** True in panic mode: so few endpoints are healthy that unhealthy ones are used too. */
   readonly isPanic: boolean;
-  /** The id or the role in force; empty: no group is. */
+  /** The instance ID or role of the active failover group, or empty if there is none. */
   readonly tier: string;
 }
 
 /**
- * `candidates` are endpoints in registration order; a duplicate counts twice. The result has picks
- * whenever there are candidates.
+ * Runs all selection stages. `candidates` are in registration order, and a duplicate counts twice.
+ * The result has at least one endpoint unless `candidates` is empty.
  */
 export function choose(candidates: readonly Candidate[], terms: LayerTerms): Layered {
   const { members, tier, trials } = groupInForce(clean(candidates), terms.failover);
@@ -40,7 +50,10 @@ export function choose(candidates: readonly Candidate[], terms: LayerTerms): Lay
   return withTrials(trials, { picks, spare, well, called: picks, isPanic, tier });
 }
 
-/** Those first, each for as long as its breaker lets calls through. */
+/**
+ * Puts half-open endpoints ahead of the selection. Each receives calls only while its circuit
+ * breaker allows probes.
+ */
 function withTrials(trials: readonly Choice[], layered: Layered): Layered {
   if (trials.length === 0) return layered;
   const { picks, spare } = layered;
@@ -50,8 +63,9 @@ function withTrials(trials: readonly Choice[], layered: Layered): Layered {
 }
 
 /**
- * For the users of a new version: they go to the old one when no instance of the new one is well, or when a call may have none of them.
- * There is no panic among them: an ill version is ill as a whole.
+ * Selects endpoints for calls routed to the new version of a traffic split. Calls fall back to the
+ * old version if no new instance is healthy or the call excludes them all. Panic mode is disabled
+ * for the new version, because a broken version fails on all of its instances.
  */
 export function chooseNew(
   fresh: readonly Candidate[],
@@ -64,7 +78,10 @@ export function chooseNew(
   return { ...own, spare: [...own.spare, ...others.picks, ...others.spare] };
 }
 
-/** Who is called is connected: a subset is left only when nobody of it is well. */
+/**
+ * Returns the healthy endpoints for retries. With subsetting, it leaves the subset only if none of
+ * it is healthy, because each extra endpoint needs a new connection.
+ */
 function wellOf(picks: readonly Candidate[], spare: readonly Candidate[]): readonly Candidate[] {
   if (picks.every(isWell)) return picks;
   const own = isSubset(picks) ? picks.filter(isWell) : [];
@@ -75,31 +92,45 @@ function isSubset(picks: readonly (Choice & Pick<Candidate, 'isNext'>)[]): boole
   return picks[0]?.isNext !== undefined;
 }
 
-/** Whom a picker may be made of, with what is known of him. */
+/** An endpoint that may be given to a picker, with its client-side health. */
 export interface Candidate {
   readonly instance: Instance;
   readonly load: Load;
-  /** What the instance says, and less while it starts slowly; may be anything. */
+  /**
+   * The instance's weight, reduced during slow start. It is not validated and may be any number.
+   */
   readonly weight: number;
-  /** Neither ejected nor shut off by its breaker. */
+  /** True if the endpoint is neither ejected nor blocked by its circuit breaker. */
   readonly isUsable: boolean;
-  /** Its breaker lets some calls through to find out whether it is well. */
+  /** True if the endpoint's circuit breaker is half-open and lets probe calls through. */
   readonly isOnTrial: boolean;
-  /** Where a caller deals with some of the instances (`subset.ts`): for how many of them it speaks, in any unit. */
+  /**
+   * With subsetting (`subset.ts`): how many instances of the full service this candidate
+   * represents, in an arbitrary unit.
+   */
   readonly standsFor?: number;
-  /** Not of the caller's subset, but next in order: for who may have none of that. */
+  /**
+   * True if the candidate is just outside the client's subset. It is a fallback for calls that
+   * exclude the whole subset.
+   */
   readonly isNext?: boolean;
 }
 
 /**
- * Ten thousand times the usual 100. Beyond it a weight says nothing but "all of it", and sums of twenty thousand
- * of them stay exact.
+ * Maximum effective weight: 10,000 times the default of 100. A larger weight would only mean "all
+ * traffic", and this cap keeps the sum of 20,000 weights exact.
  */
 const WEIGHT_MAX = 1_000_000;
-/** And what is above 0 asks for some load, however little; less would drown in rounding. */
+/**
+ * Minimum positive weight. Any positive weight must get some traffic, and a smaller one would be
+ * lost to rounding.
+ */
 const WEIGHT_MIN = 1 / WEIGHT_MAX;
 
-/** Brings every weight into WEIGHT_MIN..WEIGHT_MAX. Returns the same list if all are in range. */
+/**
+ * Clamps every weight to WEIGHT_MIN..WEIGHT_MAX. Returns the same array if all weights are in
+ * range.
+ */
 function clean(candidates: readonly Candidate[]): readonly Candidate[] {
   if (candidates.every(({ weight }) => cleanWeight(weight) === weight)) return candidates;
   return candidates.map((candidate) => withWeight(candidate, cleanWeight(candidate.weight)));
@@ -109,20 +140,27 @@ function withWeight(candidate: Candidate, weight: number): Candidate {
   return candidate.weight === weight ? candidate : { ...candidate, weight };
 }
 
-/** Whether the client has found nothing wrong: not ejected, and its breaker is closed. */
+/**
+ * Returns true if the client considers the endpoint healthy: it is not ejected and its circuit
+ * breaker is closed.
+ */
 export function isWell({ isUsable, isOnTrial }: Candidate): boolean {
   return isUsable && !isOnTrial;
 }
 
-/** Endpoints have weight 0 only if all of them do, which means equal shares. */
+/**
+ * Clamps a weight. Endpoints have weight 0 only if all of them do, so 0 becomes 1 to give them
+ * equal shares.
+ */
 function cleanWeight(weight: number): number {
   return weight > 0 ? Math.min(Math.max(weight, WEIGHT_MIN), WEIGHT_MAX) : 1;
 }
 
 /**
- * Selects the usable endpoints, or all of them in panic mode. Panic mode applies when no endpoint
- * is well, or when fewer than `panicPercent` are. An endpoint with a half-open breaker is usable
- * but not well. Suspects are left out of the percentage, so they neither start nor end panic mode.
+ * Selects the usable endpoints, or all of them in panic mode. Panic mode applies if no endpoint is
+ * healthy, or fewer than `panicPercent` percent are. An endpoint with a half-open breaker is usable
+ * but not healthy. Suspects are excluded from the percentage, so they neither start nor end panic
+ * mode.
  */
 function resort(candidates: readonly Candidate[], panicPercent: number) {
   if (candidates.every(isWell)) return { chosen: candidates, isPanic: false };
@@ -131,7 +169,7 @@ function resort(candidates: readonly Candidate[], panicPercent: number) {
   const [total, well] = [count(counted), count(counted.filter(isWell))];
   if (well * 100 >= panicPercent * total)
     return { chosen: candidates.filter(({ isUsable }) => isUsable), isPanic: false };
-  // The unhealthy endpoints share the load of those that are missing to reach the threshold.
+  // The unhealthy endpoints share just enough load to bring the total up to the panic threshold.
   const part = ((panicPercent / 100) * total - well) / (total - well);
   const chosen = candidates.map((each) =>
     isWell(each) ? each : withWeight(each, each.weight * part),
@@ -147,7 +185,9 @@ function count(candidates: readonly Candidate[]): number {
 
 interface Spread {
   readonly picks: readonly Candidate[];
-  /** Left out for being far: for who may not have the near ones. */
+  /**
+   * Fallback endpoints, such as those in remote zones, for calls that exclude all selected ones.
+   */
   readonly spare: readonly Candidate[];
 }
 
@@ -159,10 +199,11 @@ function withoutNext({ picks, spare }: Spread): Spread {
 }
 
 /**
- * Near instances first, and no more than they bear: the own zone takes its share of fit weight × overprovisioning, up
- * to all of the load, and what is beyond that goes to the other zones by their weight. Shares are put into weights;
- * whoever gets no load is left out, so that a policy that knows no weights does not choose it. `chosen`: of `members`, those to be
- * used, with weights above 0.
+ * Zone-aware routing. The local zone gets a traffic share equal to its healthy weight fraction
+ * times the overprovisioning factor, up to 100%. The rest spills over to other zones by weight.
+ * Shares are encoded in the weights, and endpoints with no share are removed so that policies that
+ * ignore weights do not pick them. `selected` is the part of `members` to use; its weights must be
+ * positive.
  */
 function spread(
   chosen: readonly Candidate[],
@@ -179,7 +220,8 @@ function spread(
   const wholeWeight = weightOf(members.filter(isNear));
   const share = Math.min(1, (overprovisioning / 100) * (nearWeight / wholeWeight));
   if (share === 1) return { picks: near, spare: far };
-  // What is near keeps its weight; what is far gets what makes the sums stand as the shares do.
+  // Local endpoints keep their weights. Remote weights are scaled so that the two totals match the
+  // zone shares.
   const factor = (((1 - share) / share) * nearWeight) / weightOf(far);
   const picks = chosen.map((each) =>
     isNear(each) ? each : withWeight(each, each.weight * factor),
@@ -195,19 +237,19 @@ function weightOf(candidates: readonly Candidate[]): number {
 
 interface Group {
   readonly members: readonly Candidate[];
-  /** Id or role; empty: all of them. */
+  /** The instance ID or role of the group, or empty if no failover group is active. */
   readonly tier: string;
-  /** Of earlier groups: those that are tried out. */
+  /** Half-open endpoints of higher-priority groups, which receive only probe calls. */
   readonly trials: readonly Candidate[];
 }
 
-/** Tried one after the other before a call goes to the group in force. */
+/** Maximum number of half-open endpoints to try before a call goes to the active failover group. */
 const TRIALS_MAX = 4;
 
 /**
- * Selects the active failover group: the oldest endpoint that is well, or the first role that has
- * one. Usable endpoints of earlier groups get only their probes. Without such a group, all
- * endpoints that have one of the roles are considered, or all endpoints if none has.
+ * Selects the active failover group: the oldest healthy endpoint, or the first role that has one.
+ * Usable endpoints of higher-priority groups receive only probe calls. If no group qualifies,
+ * returns all endpoints that have one of the roles, or all endpoints if none has.
  */
 function groupInForce(
   candidates: readonly Candidate[],

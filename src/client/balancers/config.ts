@@ -1,6 +1,7 @@
 /**
- * How one view balances, made whole: every number there, nothing left open. Made from the caller's options, the
- * service's settings and the defaults (`discovery/balancing-config.ts`). Types only.
+ * The resolved load-balancing configuration of one discovery view, with every field filled in.
+ * `discovery/balancing-config.ts` builds it from the caller's options, the service settings and the
+ * defaults.
  */
 import type { Split } from '../../model/split.js';
 import type {
@@ -14,28 +15,28 @@ import type {
 type Whole<Options> = { readonly [Name in keyof Options]-?: NonNullable<Options[Name]> };
 
 export type EjectionTerms = Whole<EjectionOptions>;
-/** `slowMs`: Infinity: no call is slow. */
+/** Resolved circuit breaker options. `slowMs` is Infinity if no call counts as slow. */
 export type BreakerTerms = Whole<BreakerOptions>;
 export type LimitTerms = Whole<LimitOptions>;
 export type RetryTerms = Whole<RetryOptions>;
 
-/** What is undefined is off. */
+/** Resolved load-balancing configuration. A feature whose field is undefined is disabled. */
 export interface BalancingTerms {
   readonly policy: BalancerName;
-  /** Empty: no instance is nearer than another. */
+  /** The preferred zone, or empty to disable zone-aware routing. */
   readonly zone: string;
   readonly overprovisioning: number;
   readonly failover: 'place' | readonly string[] | undefined;
   readonly slowStartMs: number;
   readonly panicPercent: number;
-  /** Of how many instances a caller makes use; 0: of all. */
+  /** Number of instances in the client's subset, or 0 to use all instances. */
   readonly subset: number;
   readonly split: Split | undefined;
-  /** Infinity: not bounded. */
+  /** Maximum load of an instance as a percentage of the mean load, or Infinity for no bound. */
   readonly boundedLoad: number;
   readonly ejection: EjectionTerms | undefined;
   readonly breaker: BreakerTerms | undefined;
-  /** Of the service as a whole. */
+  /** Circuit breaker for the whole service, in addition to the per-instance breakers. */
   readonly serviceBreaker: BreakerTerms | undefined;
   readonly limits: LimitTerms | undefined;
   readonly retry: RetryTerms | undefined;

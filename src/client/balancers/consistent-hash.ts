@@ -1,4 +1,7 @@
-/** The same key on the same instance, by points on a ring or by scores. Pure. */
+/**
+ * Consistent hashing policies (ring hash and rendezvous hashing), which send the same key to the
+ * same instance.
+ */
 import { hash32, mix } from '../../lib/murmur3.js';
 import type { Pick, Picker, Policy, PolicyTerms } from './balancer.js';
 import type { Load } from './loads.js';
@@ -13,9 +16,10 @@ import {
 } from './weights.js';
 
 /**
- * Consistent hashing: a key's instance is the next on the ring, and a change of the list moves about its share
- * of the keys. An instance that has more than its bounded load passes requests on to those after it, so that
- * a dead one's keys do not fall on one neighbour; so does an excluded one. Pure.
+ * Creates the ring hash policy. A key maps to the next instance on the ring, so adding or removing
+ * an instance remaps only about its share of the keys. An instance that is excluded or above its
+ * load bound passes requests to its successors, so that the keys of a dead instance do not overload
+ * one neighbor.
  */
 export function createRingHash(terms: PolicyTerms): Policy {
   const rings = new Rings();
@@ -56,33 +60,46 @@ function ringHashPicker(
   };
 }
 
-/** Points of an instance of the usual weight: shares differ by some 4 %. */
+/**
+ * Number of ring points (virtual nodes) for an instance of typical weight. This keeps shares within
+ * about 4% of each other.
+ */
 const POINTS_EACH = 512;
-/** Fewer of them would share unevenly; more would make a change of the list cost more than 10 ms. */
+/**
+ * Bounds on the ring size. Fewer points would distribute keys unevenly, and more would make a
+ * rebuild take over 10 ms.
+ */
 const POINTS_MIN = 1024;
 const POINTS_MAX = 32_768;
 /**
- * What weight is usual, in steps so coarse that hardly any change of the list reaches the next: with it,
- * everybody's points change.
+ * The typical weight is rounded to TYPICAL_WEIGHT times a power of TYPICAL_WEIGHT_STEP. The steps
+ * are coarse so that list changes rarely cross one, which would change every instance's point
+ * count.
  */
 const USUAL_WEIGHT = 100;
 const USUAL_STEP = 16;
 const SECOND_SEED = 0x9747b28c;
 const HASH_SPACE = 2 ** 32;
-/** More instances than a list ever has: a point and its owner fit into a double, to be sorted as one. */
+/**
+ * Upper bound on the number of instances. A 32-bit point and a 21-bit owner index fit into one
+ * double, so they can be sorted together.
+ */
 const OWNER_SPACE = 2 ** 21;
 
 /**
- * Points in 32 bits, each with its owner's place in the list. Who has how many points depends on the list alone, never on what it
- * was before: all clients see the same ring. A change merges what is new into what stays; only new points are hashed and sorted.
+ * A hash ring: 32-bit points, each with the list index of its owner. Point counts depend only on
+ * the current list, never on earlier ones, so all clients build the same ring. On a change, only
+ * the new points are hashed and sorted, then merged with the retained ones.
  */
 export interface Ring {
-  /** Ascending. */
+  /** The hash points, in ascending order. */
   readonly points: Uint32Array;
   readonly owners: Int32Array;
 }
 
-/** The first point at or after `hash`, around the end. */
+/**
+ * Returns the index of the first point at or after `hash`, wrapping around at the end of the ring.
+ */
 export function placeOn({ points }: Ring, hash: number): number {
   let low = 0;
   let high = points.length;
@@ -94,23 +111,25 @@ export function placeOn({ points }: Ring, hash: number): number {
   return low === points.length ? 0 : low;
 }
 
-/** An instance, across rings. */
+/** Per-instance ring state that is retained across rebuilds. */
 interface Owner {
   readonly hash: number;
-  /** Decides between equal points, and on the rest of a share. */
+  /**
+   * Second hash of the ID. It breaks ties between equal points and rounds fractional point counts.
+   */
   readonly tie: number;
   points: number;
   place: number;
   ring: number;
 }
 
-/** Makes one ring after the other. */
+/** Builds each hash ring incrementally from the previous one. */
 export class Rings {
   readonly #owners = new WeakMap<Load, Owner>();
   #latest: Ring = { points: new Uint32Array(), owners: new Int32Array() };
-  /** Numbers the rings. */
+  /** Sequence number of the latest ring. */
   #ring = 0;
-  /** Places in the latest. */
+  /** Number of endpoints in the latest ring. */
   #places = 0;
 
   next(picks: readonly Pick[]): Ring {
@@ -122,7 +141,7 @@ export class Rings {
     this.#ring++;
     for (let place = 0; place < owners.length; place++) {
       const owner = owners[place]!;
-      if (owner.ring === this.#ring) continue; // The same id twice.
+      if (owner.ring === this.#ring) continue; // Skip a duplicate instance ID.
       const points = Math.max(1, Math.floor(shares[place]! + owner.tie / HASH_SPACE));
       if (owner.ring === this.#ring - 1 && owner.points === points) stay[owner.place] = place;
       else changed.push(place);
@@ -148,7 +167,10 @@ export class Rings {
   }
 }
 
-/** Points that each is to have; their fractions are settled by chance, the same for everyone. */
+/**
+ * Returns the fractional number of ring points for each endpoint. The caller rounds them by ID
+ * hash, so all clients get the same result.
+ */
 function sharesOf(picks: readonly Pick[]): Float64Array {
   const weights = weightsOf(picks);
   const largest = largestOf(picks) || USUAL_WEIGHT;
@@ -166,7 +188,10 @@ function usualWeight(mean: number): number {
   return USUAL_WEIGHT * USUAL_STEP ** steps;
 }
 
-/** Of those at `places`: point × OWNER_SPACE + owner, sorted. */
+/**
+ * Generates the points of the owners at `indexes`, each packed as point * OWNER_SPACE + owner
+ * index, in ascending order.
+ */
 function pointsOf(owners: readonly Owner[], places: readonly number[]): Float64Array {
   const count = places.reduce((sum, place) => sum + owners[place]!.points, 0);
   const sorted = new Float64Array(count);
@@ -182,10 +207,10 @@ function pointsOf(owners: readonly Owner[], places: readonly number[]): Float64A
 
 interface Change {
   readonly ring: Ring;
-  /** By old place: the new one, or -1. */
+  /** Maps each old endpoint index to its new index, or to -1 if its points are dropped. */
   readonly stay: Int32Array;
   readonly added: Float64Array;
-  /** Points afterwards. */
+  /** Total number of points after the change. */
   readonly total: number;
 }
 
@@ -211,7 +236,9 @@ function merge({ ring, stay, added, total }: Change): Ring {
   return { points, owners };
 }
 
-/** Equal points in an order that depends on the ids alone. */
+/**
+ * Orders equal points by their owners' ID hashes, so that the ring does not depend on list order.
+ */
 function settleTies({ points, owners }: Ring, all: readonly Owner[]): void {
   const tieAt = (at: number): number => all[owners[at]!]!.tie;
   for (let end = 1; end < points.length; end++) {
@@ -224,16 +251,20 @@ function settleTies({ points, owners }: Ring, all: readonly Owner[]): void {
   }
 }
 
-/** Of an id. 32 bits are not enough: of two ids that share them one would never have the higher score. */
+/**
+ * A 64-bit hash of an instance ID. With only 32 bits, one of two colliding IDs would never get the
+ * higher score.
+ */
 interface IdHash {
   readonly low: number;
   readonly high: number;
 }
 
 /**
- * Rendezvous hashing: each key has a score for each instance, and the highest takes it. A change of the list
- * moves the least that is possible: the leaver's keys, or the joiner's share. By weight (−w / ln h), with
- * bounded load; costs a mix of two hashes per instance and pick. Pure.
+ * Creates the rendezvous (highest random weight) policy. Each key has a score for each instance,
+ * and the highest score wins. A list change remaps the minimum number of keys: those of a removed
+ * instance, or the share of a new one. Scores are weighted (-w / ln h) and load is bounded. Each
+ * pick costs one hash mix per instance.
  */
 export function createRendezvous(terms: PolicyTerms): Policy {
   const hashes = new WeakMap<Load, IdHash>();
@@ -245,7 +276,10 @@ export function createRendezvous(terms: PolicyTerms): Policy {
   };
 }
 
-/** Low and high of each in turn. Ids are hashed once. */
+/**
+ * Returns the ID hashes as interleaved (low, high) pairs. Hashes are cached, so each ID is hashed
+ * only once.
+ */
 function hashesOf(picks: readonly Pick[], known: WeakMap<Load, IdHash>): Int32Array {
   const hashes = new Int32Array(picks.length * 2);
   for (let i = 0; i < picks.length; i++) {
@@ -273,7 +307,10 @@ function rendezvousPicker(
     const hash = mix(key ^ hashes[2 * place]!, hashes[2 * place + 1]!);
     return isEven ? hash : -weights[place]! / Math.log((hash + 0.5) / HASH_SPACE);
   };
-  /** The highest score of those with room; else of all that may be picked. */
+  /**
+   * Returns the index of the highest-scoring endpoint below its load bound or, if all are full, of
+   * the highest-scoring eligible one.
+   */
   const find = (key: number, exclusion: Exclusion | undefined): number => {
     let best = -1;
     let bestScore = Number.NEGATIVE_INFINITY;
@@ -282,7 +319,7 @@ function rendezvousPicker(
     for (let place = 0; place < picks.length; place++) {
       const score = scoreOf(key, place);
       if (score < bestScore) continue;
-      // Among equal scores the id decides, so that the order of the list does not.
+      // Break ties by instance ID, so that the result does not depend on list order.
       if (score === bestScore && picks[place]!.instance.id > picks[best]!.instance.id) continue;
       if (exclusion !== undefined && isExcluded(picks[place]!, exclusion)) continue;
       if (bound.hasRoom(place)) {
@@ -305,13 +342,17 @@ function rendezvousPicker(
   };
 }
 
-/** The sum is at most this share of the instances, in requests, behind. */
+/**
+ * The total in-flight count is recomputed after this many picks per instance, which bounds how
+ * stale it can be.
+ */
 const STALE_SHARE = 1 / 16;
 
 /**
- * Bounded load (consistent hashing with bounded loads): an instance takes no more than a set share above the
- * mean of requests under way by weight, rounded up; then the next in line does. Pure. The sum of requests
- * under way is counted anew once in so many picks that the count is cheap and the mean off by little.
+ * Implements consistent hashing with bounded loads. An instance accepts at most a configured
+ * percentage of the weighted mean of in-flight requests, rounded up; further requests go to the
+ * next instance. The total is recomputed only periodically, which is cheap and keeps the error in
+ * the mean small.
  */
 class LoadBound {
   readonly #picks: readonly Pick[];
@@ -328,12 +369,15 @@ class LoadBound {
     this.#totalWeight = weights.reduce((sum, weight) => sum + weight, 0);
   }
 
-  /** At each pick, first. */
+  /** Counts a pick. Must be called at the start of every pick. */
   begin(): void {
     this.#picksSinceCount++;
   }
 
-  /** For one more request. Whoever has none has room: the bound is rounded up. */
+  /**
+   * Returns true if the endpoint can take one more request. An idle endpoint always can, because
+   * the bound is rounded up.
+   */
   hasRoom(place: number): boolean {
     const { active } = this.#picks[place]!.load;
     if (active <= 0 || this.#percent === Number.POSITIVE_INFINITY) return true;

@@ -1,7 +1,7 @@
 /**
- * Requests under way to the instances of one view, and what they took: kept across lists, pickers and policies. Counts
- * stand side by side in one table, so that a pick among twenty thousand reads no more of memory than it must. Pure.
- * Invariant: nobody counts on a row that is free.
+ * Tracks in-flight requests and latency per instance for one discovery view, across changes of the
+ * list, picker and policy. The counts are stored in one contiguous array, so that a pick among
+ * 20,000 instances touches little memory. Invariant: no request is ever counted in a freed row.
  */
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { Instance } from '../../model/instance.js';
@@ -10,14 +10,14 @@ const ROWS_FIRST = 16;
 
 type Some = readonly Pick<Instance, 'id'>[];
 
-/** Of one view. */
+/** In-flight request counters of one discovery view, with one row for each instance. */
 export class ActiveTable {
-  /** By row; another array when there are more rows than it has. */
+  /** In-flight counts, indexed by row. The array is replaced when it grows, so do not cache it. */
   counts = new Int32Array(ROWS_FIRST);
   readonly #free: number[] = [];
   #used = 0;
 
-  /** A row with 0. */
+  /** Allocates a row with a count of 0. */
   take(): number {
     const row = this.#free.pop() ?? this.#used++;
     if (row >= this.counts.length) {
@@ -34,12 +34,15 @@ export class ActiveTable {
   }
 }
 
-/** Of one instance: one object per id, the same in every picker. */
+/** Load statistics of one instance. There is one object per instance ID, shared by all pickers. */
 export class Load {
   readonly latency = new PeakEwma();
   readonly table: ActiveTable;
   readonly row: number;
-  /** Calls since the last report; most instances of a large service are never called from here. */
+  /**
+   * Statistics of the calls since the last report. Allocated lazily, because a client never calls
+   * most instances of a large service.
+   */
   times: CallTimes | undefined;
 
   constructor(table: ActiveTable) {
@@ -47,7 +50,7 @@ export class Load {
     this.row = table.take();
   }
 
-  /** Requests under way. */
+  /** Number of in-flight requests. */
   get active(): number {
     return this.table.counts[this.row]!;
   }
@@ -60,7 +63,7 @@ export class Load {
 export class Loads {
   readonly #table = new ActiveTable();
   readonly #byId = new Map<string, Load>();
-  /** Who left with requests under way. */
+  /** IDs of instances that were deregistered but still have in-flight requests. */
   readonly #left = new Set<string>();
 
   get(id: string): Load | undefined {
@@ -80,7 +83,10 @@ export class Loads {
     for (const load of this.#byId.values()) load.times = undefined;
   }
 
-  /** Forgets who left, once it has no requests under way. `before` and `after`: where two lists differ. */
+  /**
+   * Drops the load entries of removed instances once they have no in-flight requests. `before` and
+   * `after` are the parts in which the old and new lists differ.
+   */
   retain({ before, after }: { readonly before: Some; readonly after: Some }): void {
     for (const { id } of before) this.#left.add(id);
     for (const { id } of after) this.#left.delete(id);
@@ -94,18 +100,21 @@ export class Loads {
   }
 }
 
-/** In so long, what was measured falls to 1/e of its weight: a tenfold peak is forgotten in a dozen seconds. */
+/**
+ * Time constant of the latency average: a sample decays to 1/e of its weight in this time, so a
+ * tenfold peak fades in about 12 seconds.
+ */
 const DECAY_MS = 5_000;
 
 /**
- * A moving average of latency that believes bad news at once: a peak counts in full, what is lower is blended
- * in, and what is not heard of again fades to nothing (Finagle's peak EWMA). Pure.
+ * Peak EWMA of latency, as in Finagle. A higher sample replaces the average immediately, a lower
+ * one is blended in, and without new samples the average decays toward zero.
  */
 export class PeakEwma {
   #latencyMs = Number.NaN;
   #atMs = 0;
 
-  /** What is no latency (negative, NaN, infinite) is not added. */
+  /** Adds a latency sample. Negative, NaN and infinite samples are ignored. */
   add(latencyMs: number, nowMs: number): void {
     if (!(latencyMs >= 0 && latencyMs < Number.POSITIVE_INFINITY)) return;
     const kept = this.#keptAt(nowMs);
@@ -114,7 +123,7 @@ export class PeakEwma {
     this.#atMs = Math.max(this.#atMs, nowMs);
   }
 
-  /** NaN before the first. */
+  /** Returns the decayed average at `nowMs`, or NaN before the first sample. */
   at(nowMs: number): number {
     return this.#latencyMs * this.#keptAt(nowMs);
   }

@@ -1,11 +1,15 @@
-/** Power of two choices: of two instances drawn by weight the better one, by requests under way or by latency. Pure. */
+/**
+ * Power of two choices (P2C) policies. They sample two instances by weight and pick the better one,
+ * by in-flight requests or by latency.
+ */
 import type { Pick, Picker, Policy, PolicyTerms } from './balancer.js';
 import type { Load } from './loads.js';
 import { Draws, type Exclusion, exclusionIn } from './weights.js';
 
 /**
- * Power of two choices: of two instances drawn by weight, the one with fewer requests under way for its
- * weight. Close to the best spread at constant cost, and no herd when everyone sees the same list. Pure.
+ * Creates the P2C policy, which samples two instances by weight and picks the one with fewer
+ * in-flight requests relative to its weight. It balances almost optimally in constant time, and
+ * avoids herding when all clients see the same list.
  */
 export function createP2c({ random }: PolicyTerms): Policy {
   return { picker: (picks) => p2cPicker(new Draws(picks, random)) };
@@ -13,15 +17,16 @@ export function createP2c({ random }: PolicyTerms): Policy {
 
 function p2cPicker(draws: Draws): Picker {
   const { picks, weights } = draws;
-  /** All of one view. */
+  /** All endpoints belong to one view, so they share one table of in-flight counts. */
   const table = picks[0]?.load.table;
   const rows = new Int32Array(picks.length);
   for (let place = 0; place < picks.length; place++) rows[place] = picks[place]!.load.row;
   const activeAt = (place: number): number => table!.counts[rows[place]!]!;
   /**
-   * An idle first is taken at once: while all are idle it is the weights that decide. Twice the same is as
-   * good as one draw, and one of two that hangs must not get what it draws twice: then somebody else comes in,
-   * whom no weight has drawn, and who therefore pays for being lighter.
+   * Returns the index of the chosen endpoint. An idle first sample wins immediately, so weights
+   * decide while all endpoints are idle. If both samples are the same endpoint, it is compared with
+   * a uniformly chosen other one, so that a hung instance cannot win unopposed. That other endpoint
+   * was not sampled by weight, so it is penalized for a lower weight.
    */
   const choose = (exclusion: Exclusion | undefined): number => {
     const first = draws.draw(exclusion);
@@ -37,18 +42,27 @@ function p2cPicker(draws: Draws): Picker {
   return { pick: (request) => picks[choose(exclusionIn(request))] };
 }
 
-/** More than any latency costs. */
+/**
+ * Cost per request of an instance that has no latency sample yet. It exceeds any real latency cost.
+ */
 const UNKNOWN_COST = 1e12;
-/** Unused for so long, an instance may have become better. */
+/**
+ * An instance that has not been picked for this long may have recovered, so it is eligible for a
+ * forced pick.
+ */
 const FORCE_AFTER_MS = 1_000;
-/** One of so many picks is forced at most: few enough to stay out of the 99th percentile. */
+/** At most one in this many picks is forced, which is rare enough not to affect p99 latency. */
 const FORCE_EVERY = 200;
 
 /**
- * Power of two choices by latency: of two instances drawn by weight, the one that costs less, where the cost
- * is (latency + 1) × (requests under way + 1) over the weight and a latency peak counts at once (Finagle's
- * peak EWMA). Not its root, as elsewhere: then two requests under way make a server ten times as slow look better. Who was never used costs nothing once, and very much until it has answered: a newcomer is tried
- * soon, by one request. Who lost for a second is taken now and then all the same (go-zero's forced pick). Pure.
+ * Creates the latency-aware P2C policy. It samples two instances by weight and picks the one with
+ * the lower cost, (latency + 1) * (in-flight requests + 1) / weight, where latency is Finagle's
+ * peak EWMA. Unlike some implementations it does not take the square root of the latency, because
+ * two in-flight requests would then make a server that is ten times slower look better.
+ *
+ * An unused instance costs nothing for its first request and is very expensive until it responds,
+ * so a new instance is probed quickly with a single request. An instance that has not been picked
+ * for a second is occasionally picked anyway (go-zero's forced pick).
  */
 export function createP2cEwma({ random, nowMs }: PolicyTerms): Policy {
   const uses = new Uses();
@@ -59,7 +73,7 @@ interface Use {
   atMs: number;
 }
 
-/** When each was picked, across pickers. */
+/** Tracks when each instance was last picked, across pickers, to decide on forced picks. */
 class Uses {
   readonly #byLoad = new WeakMap<Load, Use>();
   #sinceForced = 0;
@@ -82,11 +96,17 @@ class Uses {
   }
 }
 
-/** Twice the same is as good as one draw: then another comes in, whom no weight has drawn (as in p2c). */
+/**
+ * Creates a latency-aware P2C picker. If both samples are the same endpoint, it is compared with a
+ * uniformly chosen other one, as in plain P2C.
+ */
 function p2cEwmaPicker(draws: Draws, uses: Uses, now: () => number): Picker {
   const { picks, weights } = draws;
   const useOf = picks.map((pick) => uses.of(pick));
-  /** `handicap`: on the second's cost. */
+  /**
+   * Picks the cheaper of two endpoints, unless a forced pick applies. `penalty` multiplies the
+   * second endpoint's cost.
+   */
   const choose = (first: number, second: number, handicap: number): Pick => {
     const nowMs = now();
     const secondCost = costOf(picks[second]!.load, nowMs) * handicap;
@@ -106,7 +126,8 @@ function p2cEwmaPicker(draws: Draws, uses: Uses, now: () => number): Picker {
       const other = second === first ? draws.other(first, exclusion) : second;
       const ratio = weights[first]! / weights[other]!;
       if (second === first) return choose(first, other, Math.max(1, ratio));
-      // While both are idle, the weights have been heeded by the draws.
+      // If both endpoints are idle, do not apply the weights again: the sampling has already
+      // accounted for them.
       const isIdle = picks[first]!.load.active <= 0 && picks[second]!.load.active <= 0;
       return choose(first, second, isIdle ? 1 : ratio);
     },

@@ -1,4 +1,7 @@
-/** All policies by name. Total: a new name needs a policy. Pure. */
+/**
+ * Registry of load-balancing policies by name. The record type is exhaustive, so adding a name
+ * requires adding a policy.
+ */
 import type { BalancerName } from '../api/balancing.js';
 import type { Policy, PolicyFactory, PolicyTerms } from './balancer.js';
 import { createRendezvous, createRingHash } from './consistent-hash.js';
@@ -24,7 +27,10 @@ export function createPolicy(name: BalancerName, terms: PolicyTerms): Policy {
   return POLICIES[name](terms);
 }
 
-/** At random, by weight: knows nothing, needs nothing, and is even enough with many requests. Pure. */
+/**
+ * Creates the weighted random policy. It is stateless and balances well enough at high request
+ * volumes.
+ */
 export function createRandom({ random }: PolicyTerms): Policy {
   return {
     picker(picks) {

@@ -1,4 +1,4 @@
-/** Each in turn: whatever its weight, or as often as that says. Pure. */
+/** Round-robin and weighted round-robin load-balancing policies. */
 import type { Random } from '../../lib/environment.js';
 import type { Pick, Picker, PickRequest, Policy, PolicyTerms } from './balancer.js';
 import type { Load } from './loads.js';
@@ -12,9 +12,9 @@ import {
 } from './weights.js';
 
 /**
- * Round robin: each in turn, whatever the weights, from a random place on, so that many clients do not all
- * begin with the first. A change of the list does not begin the round anew: it goes on after
- * whoever was the latest and is still there. Pure.
+ * Creates the round-robin policy, which ignores weights. It starts at a random index so that
+ * clients do not all begin with the same instance. After a list change, it continues after the most
+ * recently picked instance that is still present.
  */
 export function createRoundRobin({ random }: PolicyTerms): Policy {
   let current = new RoundRobinPicker([], 0);
@@ -49,7 +49,10 @@ class RoundRobinPicker implements Picker {
     return undefined;
   }
 
-  /** The place in `picks` after the latest in turn that is there; -1 when nobody is. */
+  /**
+   * Returns the index in the new list that follows the most recently picked endpoint that is still
+   * present, or -1 if none is.
+   */
   nextIn(picks: readonly Pick[]): number {
     const { length } = this.#picks;
     if (length === 0) return -1;
@@ -65,18 +68,23 @@ class RoundRobinPicker implements Picker {
   }
 }
 
-/** Fineness of a first turn. */
+/** Resolution of the random initial offset of an instance's schedule. */
 const SCALE = 2 ** 30;
 
-/** How far off an instance's next turn is, in its own turns: 0 is now. */
+/**
+ * Time until an instance's next pick, as a fraction of its own period (1 / weight). 0 means that it
+ * is due now.
+ */
 interface Wait {
   turns: number;
 }
 
 /**
- * Round robin by weight: each has its next turn at a moment of its own, one over its weight after the last,
- * and the earliest is next, so that turns are spread evenly. A client begins at a random turn of the round: many with
- * few requests each add up to the same shares. A change of the list moves nobody else's turn. Pure.
+ * Creates the weighted round-robin policy, using earliest deadline first (EDF) scheduling. Each
+ * instance is due 1 / weight after its last pick, and the earliest deadline wins, which spreads
+ * picks evenly. Each client starts at a random point of the schedule, so many clients with few
+ * requests each still produce the right shares. A list change does not shift the other instances'
+ * deadlines.
  */
 export function createWeightedRoundRobin({ random }: PolicyTerms): Policy {
   const waits = new Waits(random);
@@ -92,7 +100,7 @@ export function createWeightedRoundRobin({ random }: PolicyTerms): Policy {
   };
 }
 
-/** Of all instances, across pickers. */
+/** The schedule offsets of all instances, retained across pickers. */
 class Waits {
   readonly #byLoad = new WeakMap<Load, Wait>();
   readonly #random: Random;
@@ -106,8 +114,8 @@ class Waits {
   }
 
   /**
-   * At a turn drawn by weight, with all others somewhere between two of theirs. Without it the earliest of the first turns
-   * would be that of the heaviest more often than its share is.
+   * Starts the schedule with an endpoint sampled by weight; all others get a random offset.
+   * Otherwise the heaviest endpoint would come first more often than its share warrants.
    */
   begin(picks: readonly Pick[]): void {
     if (picks.length === 0) return;
@@ -128,14 +136,20 @@ class Waits {
 function weightedRoundRobinPicker(picks: readonly Pick[], waits: Waits) {
   const weights = weightsOf(picks);
   const waitOf = picks.map((pick) => waits.of(pick));
-  /** Of each, the moment of its next turn. */
+  /** The time of each endpoint's next pick. */
   const turns = weights.map((weight, place) => waitOf[place]!.turns / weight);
-  /** Places, the earliest turn first. Invariant: no turn before that of the parent, (i − 1) >> 1. */
+  /**
+   * Min-heap of endpoint indexes, ordered by deadline. Invariant: no deadline is earlier than that
+   * of its parent at (i - 1) >> 1.
+   */
   const heap = Int32Array.from(picks.keys());
   for (let at = (picks.length >> 1) - 1; at >= 0; at--) sink(heap, turns, at);
-  /** The moment of the latest turn. */
+  /** Virtual time of the most recent pick. */
   let now = 0;
-  /** A place in the heap; -1 when nobody is left. */
+  /**
+   * Returns the heap position of the earliest endpoint that is not excluded, or -1 if all are
+   * excluded.
+   */
   const earliestBut = (exclusion: Exclusion): number => {
     let earliest = -1;
     for (let at = 0; at < heap.length; at++) {
@@ -153,13 +167,14 @@ function weightedRoundRobinPicker(picks: readonly Pick[], waits: Waits) {
       const at = exclusion === undefined ? 0 : earliestBut(exclusion);
       const place = heap[at];
       if (place === undefined) return undefined;
-      // Who was left out has missed its turns: they are not made up for at once.
+      // An endpoint that was excluded has missed its deadlines. Schedule it from now, so that it
+      // does not catch up in a burst.
       now = Math.max(now, turns[place]!);
       turns[place] = now + 1 / weights[place]!;
       sink(heap, turns, at);
       return picks[place];
     },
-    /** For the picker that comes next. */
+    /** Saves each endpoint's remaining offset for the next picker. */
     save(): void {
       for (const [place, wait] of waitOf.entries())
         wait.turns = Math.max(0, (turns[place]! - now) * weights[place]!);

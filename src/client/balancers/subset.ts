@@ -1,7 +1,8 @@
 /**
- * Whom one caller of a large service deals with. Each caller has an order of its own, by a hash of the ids, and takes
- * those in front: so callers differ, an instance that joins or leaves changes one place, and one that cannot serve
- * leaves its place to the next in order. Pure.
+ * Random subsetting: limits which instances of a large service one client uses. Each client ranks
+ * the instances by a seeded hash of their IDs and takes the first ones. Clients therefore get
+ * different subsets, a join or leave changes at most one slot, and an unhealthy instance is
+ * replaced by the next in rank.
  */
 import { hash32 } from '../../lib/murmur3.js';
 import { type Candidate, isWell } from './candidate-selection.js';
@@ -9,20 +10,26 @@ import type { BalancingTerms } from './config.js';
 
 export type SubsetTerms = Pick<BalancingTerms, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
 
-/** Of fewer nobody could tell whether one instance is ill, or the service. */
+/**
+ * Minimum number of instances to track. With fewer, a client could not tell one failing instance
+ * from a failing service.
+ */
 const KNOWN_MIN = 10;
 /** Bounds the search for healthy endpoints when `panicPercent` is 0: twice the subset. */
 const SEARCH_PERCENT_DEFAULT = 50;
-/** Hash and place share one number, so that numbers are sorted: 32 bits and 21 are what a double holds. */
+/**
+ * A 32-bit hash and a 21-bit index are packed into one double, so that they can be sorted as plain
+ * numbers.
+ */
 const PLACES = 2 ** 21;
 const HASHES = 2 ** 32;
-/** Parts of one: whole numbers add up exactly. */
+/** Fixed-point scale for `representedCount`, so that its sums are exact integers. */
 const SCALE = 1_000;
 
 /**
- * Returns, in registration order, the first `subset` healthy endpoints of each part and the
+ * Returns, in registration order, the first `subset` healthy endpoints of each partition and the
  * unhealthy ones ranked before them. The search is bounded, so that a client does not try every
- * instance when the whole service fails. `caller` is the client's seed, from 0 to 2 ** 32.
+ * instance when the whole service fails. `seed` is the client's hash seed, from 0 to 2 ** 32.
  */
 export function subsetOf(
   candidates: readonly Candidate[],
@@ -30,7 +37,8 @@ export function subsetOf(
   caller: number,
 ): readonly Candidate[] {
   const { subset, panicPercent, failover } = terms;
-  // With `place` one instance serves, the same for all callers.
+  // With `'place'` failover, all clients use the same single instance, so subsetting does not
+  // apply.
   if (subset === 0 || candidates.length <= subset || failover === 'place') return candidates;
   const searchPercent = panicPercent || SEARCH_PERCENT_DEFAULT;
   const knownMax = Math.max(KNOWN_MIN, Math.ceil((subset * 100) / searchPercent));
@@ -52,7 +60,10 @@ interface Taken extends Required<Pick<Candidate, 'standsFor' | 'isNext'>> {
   readonly place: number;
 }
 
-/** The length of the shortest prefix of `known` with `wanted` healthy endpoints, or all of it. */
+/**
+ * Returns the length of the shortest prefix of `rankedIndexes` that has `wanted` healthy endpoints,
+ * or its full length if there is none.
+ */
 function lengthWith(
   wanted: number,
   known: readonly number[],
@@ -87,7 +98,10 @@ function partsOf(
   return parts.filter((part) => part !== undefined);
 }
 
-/** In their order. Of hashes the lowest are where one expects them, so that a thousand need not be sorted for twenty. */
+/**
+ * Returns the `count` lowest keys in ascending order. Hashes are uniform, so it filters by the
+ * expected cutoff first to avoid sorting the whole list.
+ */
 function lowestOf(orders: readonly number[], count: number): readonly number[] {
   const limit = (2 * count * HASHES * PLACES) / orders.length;
   const low = orders.filter((order) => order < limit);

@@ -1,26 +1,29 @@
 /**
- * What is chosen by weight, and how: in constant time by the alias method. Each column holds at most two
- * candidates, so a choice is one column and one comparison. Weights that are no shares (0, negative, NaN)
- * are never chosen, unless all are. Pure.
+ * Weighted random sampling in constant time, using the alias method. Each column holds at most two
+ * candidates, so a sample takes one column lookup and one comparison. Endpoints with a zero,
+ * negative or NaN weight are never chosen, unless all endpoints have such weights.
  */
 import type { Random } from '../../lib/environment.js';
 import type { Pick, PickRequest } from './balancer.js';
 
-/** Fineness of a comparison within a column, and of a place in the sum of weights. */
+/** Resolution of the random numbers used for alias thresholds and cumulative weight searches. */
 const SCALE = 2 ** 30;
-/** One instance outweighs another by no more: sums stay finite, and nobody is rounded away. */
+/** Maximum ratio between two weights, so that sums stay finite and no weight rounds to zero. */
 const RATIO_MAX = 2 ** 30;
-/** An exclusion of more ids is looked up, not searched. */
+/** Exclusion lists up to this length are searched linearly. Longer ones are converted to a Set. */
 const SEARCHED_MAX = 8;
 
-/** Those that have a share; all of them when nobody has. */
+/** Returns the endpoints with a positive weight, or all endpoints if none has one. */
 export function usableOf(picks: readonly Pick[]): readonly Pick[] {
   if (picks.every(({ weight }) => weight > 0)) return picks;
   const usable = picks.filter(({ weight }) => weight > 0);
   return usable.length > 0 ? usable : picks;
 }
 
-/** Of `usableOf`: all > 0, the largest 1. */
+/**
+ * Returns the weights scaled so that all are positive and the largest is 1. The input must come
+ * from `filterPositiveWeight`.
+ */
 export function weightsOf(usable: readonly Pick[]): Float64Array {
   const weights = new Float64Array(usable.length).fill(1);
   const largest = largestOf(usable);
@@ -31,7 +34,7 @@ export function weightsOf(usable: readonly Pick[]): Float64Array {
   return weights;
 }
 
-/** Finite; 0 when nobody has a share. */
+/** Returns the largest weight, capped to a finite value, or 0 if no weight is positive. */
 export function largestOf(picks: readonly Pick[]): number {
   let largest = 0;
   for (const { weight } of picks) if (weight > largest) largest = weight;
@@ -42,7 +45,10 @@ export function areEqual(weights: Float64Array): boolean {
   return weights.every((weight) => weight === weights[0]);
 }
 
-/** Answers how to choose a place, again and again. `weights`: at least one, by `weightsOf`. */
+/**
+ * Returns a function that samples an index by weight. `weights` must be non-empty and come from
+ * `normalizeWeights`.
+ */
 export function choiceBy(weights: Float64Array, random: Random): () => number {
   const count = weights.length;
   if (areEqual(weights)) return () => random.below(count);
@@ -53,7 +59,10 @@ export function choiceBy(weights: Float64Array, random: Random): () => number {
   };
 }
 
-/** Below its threshold, out of SCALE, a column has its own candidate; otherwise its alias. */
+/**
+ * Builds the alias table. A random number below a column's threshold (out of SCALE) selects the
+ * column's own index; any other selects its alias.
+ */
 function buildColumns(weights: Float64Array) {
   const total = weights.reduce((sum, weight) => sum + weight, 0);
   const shares = weights.map((weight) => (weight * weights.length) / total);
@@ -73,7 +82,7 @@ function buildColumns(weights: Float64Array) {
   return { thresholds, aliases };
 }
 
-/** Ids not to pick, in the form that is quick to ask. */
+/** IDs of instances to exclude from a pick: an array if there are few, otherwise a Set. */
 export type Exclusion = readonly string[] | ReadonlySet<string>;
 
 export function isExcluded({ instance }: Pick, exclusion: Exclusion): boolean {
@@ -82,19 +91,23 @@ export function isExcluded({ instance }: Pick, exclusion: Exclusion): boolean {
     : (exclusion as readonly string[]).includes(instance.id);
 }
 
-/** Draws before the list is searched. */
+/**
+ * Number of random samples to try before falling back to a linear search for an endpoint that is
+ * not excluded.
+ */
 const DRAWS_MAX = 4;
 
 /**
- * Drawing from a fixed list by weight, with some left out: in constant time as long as those are few, and by
- * a search of the list otherwise, which finds whoever is left. Pure.
+ * Samples endpoints from a fixed list by weight, skipping excluded ones. This takes constant time
+ * if few are excluded. Otherwise it falls back to a linear search, which always finds a remaining
+ * endpoint.
  */
 export class Draws {
   readonly picks: readonly Pick[];
-  /** By place in `picks`; > 0, the largest 1. */
+  /** Normalized weight of each endpoint, by index. All are positive and the largest is 1. */
   readonly weights: Float64Array;
   readonly #random: Random;
-  /** Unset: there is no choice. */
+  /** Samples an index by weight. Undefined if there are fewer than two endpoints. */
   readonly #choose: (() => number) | undefined;
 
   constructor(picks: readonly Pick[], random: Random) {
@@ -104,13 +117,16 @@ export class Draws {
     this.#choose = this.picks.length > 1 ? choiceBy(this.weights, random) : undefined;
   }
 
-  /** A place in `picks`; -1 when nobody is left. */
+  /** Returns the index of a sampled endpoint, or -1 if none is eligible. */
   draw(exclusion?: Exclusion): number {
     if (exclusion !== undefined) return this.#drawExcept(exclusion);
     return this.#choose === undefined ? this.picks.length - 1 : this.#choose();
   }
 
-  /** Any other place than `place`, whatever the weights; `place` when there is none, or it is excluded. */
+  /**
+   * Returns a uniformly random index other than `index`. Returns `index` itself if there is no
+   * other endpoint or the sampled one is excluded.
+   */
   other(place: number, exclusion: Exclusion | undefined): number {
     const { length } = this.picks;
     if (length < 2) return place;

@@ -1,6 +1,7 @@
 /**
- * The port to one member. A channel is one connection with any number of session streams on it; it
- * never reconnects by itself to hide a failure: once it has failed it is dropped, and another is made.
+ * Transport interface to one member. A channel is a single connection that carries any number of
+ * session streams. It never reconnects on its own, so failures are always visible: a failed channel
+ * is discarded and replaced.
  */
 import type { StreamRequest, StreamResponse } from '../../gen/index.js';
 import type { History } from '../../model/cluster-epoch.js';
@@ -8,29 +9,41 @@ import type { RollcallError } from '../../model/errors.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 
 export interface Channel {
-  /** HOST:PORT. */
+  /** Address of the member, as HOST:PORT. */
   readonly endpoint: string;
   readonly isConnected: boolean;
-  /** Of the member, as its latest answer said, or its first on a stream; known before that is handed over. */
+  /**
+   * The member's cluster epoch, from its latest unary response or the first message of a stream. It
+   * is updated before that response is delivered.
+   */
   readonly history: History | undefined;
-  /** Connects without a stream; `failed` is called at most once, when the connection cannot be made or is gone. */
+  /**
+   * Connects without opening a stream. The watcher's `onFailed` is called at most once, if the
+   * connection cannot be established or is lost.
+   */
   connect(watcher: ConnectionWatcher): void;
-  /** `history`: for which it is meant, if that is known; another one ends it with WRONG_CLUSTER. */
+  /**
+   * Opens a session stream. `epoch` is the expected cluster epoch, if known; a member in another
+   * epoch ends the stream with WRONG_CLUSTER.
+   */
   open(handler: StreamHandler, history: string): ChannelStream;
-  /** A call of its own. What failed before it was sent says `not-applied`. */
+  /** Sends a unary RPC. A failure before the request was sent has outcome `not-applied`. */
   ask<Request, Response>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
     terms: AskTerms,
   ): Promise<Response>;
-  /** Ends every stream on it without a further word to their handlers. */
+  /** Closes the channel and all of its streams, without notifying the stream handlers. */
   close(): void;
 }
 
 export interface AskTerms {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** For which it is meant; another one refuses it with WRONG_CLUSTER. Unset: whichever answers. */
+  /**
+   * The expected cluster epoch. A member in another epoch rejects the call with WRONG_CLUSTER. If
+   * unset, any epoch is accepted.
+   */
   readonly history?: string | undefined;
 }
 
@@ -40,16 +53,18 @@ export interface ConnectionWatcher {
 }
 
 export interface ChannelStream {
-  /** False: the connection is behind; wait for `drained`. */
+  /**
+   * Sends a frame. Returns false to signal backpressure; wait for `onDrain` before sending more.
+   */
   send(frame: Outgoing<StreamRequest>): boolean;
-  /** The client's side is done; nothing more is delivered. */
+  /** Closes the client side of the stream. No further frames are delivered. */
   close(): void;
 }
 
 export interface StreamHandler {
   frame(frame: StreamResponse): void;
   drained(): void;
-  /** The stream is over, by the member or the network. Called once, never after `close`. */
+  /** Called once when the member or the network ends the stream. Never called after `close`. */
   ended(error: RollcallError): void;
 }
 

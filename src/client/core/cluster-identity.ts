@@ -1,7 +1,9 @@
 /**
- * Which cluster a client belongs to, and which history of it: whose the revisions are that it keeps. Invariant: it
- * leaves a history only for a later one of the same cluster, or for a cluster that has taken the place of its own at
- * every endpoint that answers; then all that is known from there is forgotten at once.
+ * Tracks the cluster ID and cluster epoch that this client's revisions belong to.
+ *
+ * Invariant: the client switches only to a later epoch of the same cluster, or to a cluster that
+ * has replaced its own at every reachable endpoint. On a switch, it discards all state from the old
+ * epoch at once.
  */
 
 import type { MemberInfo } from '../../gen/index.js';
@@ -35,14 +37,17 @@ export class OwnCluster implements Seen {
   readonly #listeners = new Set<() => void>();
   #own: History | undefined;
   history = '';
-  /** When a member of ours was last in use. */
+  /** Time at which a member of this client's cluster last responded. */
   #usedAtMs = 0;
 
   constructor(terms: OwnClusterTerms) {
     this.#terms = terms;
   }
 
-  /** Calls at every move to another history, when the old one is forgotten. */
+  /**
+   * Registers a listener that is called after each switch to another cluster epoch. Returns a
+   * function that removes it.
+   */
   onMove(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -62,7 +67,11 @@ export class OwnCluster implements Seen {
     return true;
   }
 
-  /** A member of ours answers: whoever is another's will be so for long, and is not followed when ours is away. */
+  /**
+   * Records that a member of this cluster responded, and marks endpoints in other epochs as
+   * foreign. Those are likely misconfigured, so the client does not switch to them during an
+   * ordinary outage.
+   */
   used(nowMs: number): void {
     this.#usedAtMs = nowMs;
     const own = this.#own;
@@ -97,15 +106,21 @@ function fieldsOf(own: History, { endpoint, history }: Word): object {
   return { endpoint, history: historyToken(history), own: historyToken(own) };
 }
 
-/** For both, from the first connection on; members that are well answer in milliseconds. */
+/**
+ * Total time to wait for both members, measured from the first connection. Healthy members respond
+ * within milliseconds.
+ */
 const WAIT_MS = 500;
 const MEMBERS = 2;
-/** After endpoints of two clusters were found, calls fail for this long even if one endpoint is silent: its member may only be late. */
+/**
+ * After endpoints of two clusters were detected, calls keep failing for this long even if one
+ * endpoint stops responding, because its member may only be slow.
+ */
 const TORN_KEPT_MS = 10_000;
-/** The role of a member that the one that answers has not heard of lately. */
+/** Role reported for a member that the responding member has had no recent contact with. */
 const UNREACHABLE = 'unreachable';
 
-/** Endpoints were found to belong to different clusters. */
+/** A finding that the configured endpoints belong to different clusters. */
 interface Tear {
   readonly error: RollcallError;
   readonly atMs: number;
@@ -114,41 +129,50 @@ interface Tear {
 interface ContactTerms {
   readonly time: Time;
   readonly endpoints: Pick<Endpoints, 'all'>;
-  /** With an error when they belong to different clusters. `members`: none when nobody has named them. */
+  /**
+   * Called when the check completes, with an error if the endpoints belong to different clusters.
+   * `members` is empty if no member responded.
+   */
   readonly over: (error: RollcallError | undefined, members: readonly MemberInfo[]) => void;
-  /** One member has not settled it: another is to be met. */
+  /** Called when one member's response was not conclusive and another member must be queried. */
   readonly undecided: () => void;
 }
 
 /**
- * A client that was given several endpoints asks whose they are before it sends anything: endpoints of two clusters would
- * answer by turns, and each answer would look right. One member settles it when it is in touch with all of them; otherwise
- * two are asked. A silent member is not waited for, and does not undo a finding of two clusters from the last `TORN_KEPT_MS`.
+ * Checks that all of a client's endpoints belong to one cluster before it sends any request.
+ * Otherwise responses from two clusters could alternate, and each would look valid. One member is
+ * enough if it is in contact with all endpoints; otherwise two are queried. The check does not wait
+ * for an unresponsive member, and such a member does not clear a mismatch found within the last
+ * `MISMATCH_RETENTION_MS`.
  */
 export class FirstContact {
   readonly #terms: ContactTerms;
   /** The cluster epoch of each endpoint that responded; undefined if it sent none. */
   readonly #words = new Map<string, History | undefined>();
-  /** As the last that answered has them. */
+  /** The member list from the most recent response. */
   #members: readonly MemberInfo[] = [];
   #isAlone = false;
   #isOver = false;
-  /** Another member is wanted at once. */
+  /** True if another member should be queried immediately. */
   isUndecided = false;
   #cancel: Cancel | undefined;
   #tear: Tear | undefined;
 
-  /** `former`: the contact before this one, which found different clusters. */
+  /** `previousCheck` is an earlier check that found a cluster mismatch, which this one inherits. */
   constructor(terms: ContactTerms, former?: FirstContact) {
     this.#terms = terms;
     if (former !== undefined) this.#tear = former.#tear;
   }
 
-  /** A connection was made. `refused`: the member does not let this client in. */
+  /**
+   * Queries the member on a newly connected channel. Calls `onUnauthenticated` if the member
+   * rejects this client's credentials.
+   */
   meet(channel: Channel, refused: (error: RollcallError) => void): void {
     if (this.#isOver) return;
     this.#cancel ??= this.#terms.time.after(WAIT_MS, () => this.#end());
-    // Every answer says whose the member is. This one is wanted anyway, and thousands may open at once.
+    // Any response carries the cluster epoch. Use Members because the client needs that list
+    // anyway, and thousands of clients may connect at once.
     channel.ask(services.Cluster.Members, {}, { timeoutMs: WAIT_MS }).then(
       ({ members }) => this.#heard(channel, members),
       (error: unknown) => {
@@ -159,7 +183,9 @@ export class FirstContact {
     );
   }
 
-  /** Nobody else can be asked now. */
+  /**
+   * Records that no other endpoint is reachable, so the check completes after the first response.
+   */
   alone(): void {
     this.#isAlone = true;
     if (this.#words.size > 0) this.#end();
@@ -182,7 +208,10 @@ export class FirstContact {
     if (!this.#isOver) this.#terms.undecided();
   }
 
-  /** Enough members have answered. An address that the cluster does not reach now may be another's by now. */
+  /**
+   * True if enough members have responded. An address that the cluster cannot currently reach does
+   * not count, because it may now belong to another cluster.
+   */
   get #isSettled(): boolean {
     if (this.#words.size >= MEMBERS) return true;
     const reached = new Set(

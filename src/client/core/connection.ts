@@ -1,9 +1,12 @@
 /**
- * One client's stream to whichever member serves it: calls go out in one frame a turn, answers come
- * back in order, and when the member fails or falls silent everything unresolved goes to the next one
- * with the same seqs. Every call ends by its deadline; a change that was sent is resolved even then.
- * Invariant: nothing is sent before it is known that all endpoints belong to one cluster, and nothing that names a revision goes
- * where that revision says nothing.
+ * A logical connection: a session stream to whichever member currently serves it. Calls are batched
+ * into one frame per event-loop iteration, and responses arrive in order. If the member fails or
+ * stops responding, all unresolved calls are resent to another member with the same sequence
+ * numbers. Every call completes by its deadline, but a write that was already sent is still tracked
+ * until its outcome is known.
+ *
+ * Invariant: nothing is sent until all endpoints are known to belong to one cluster, and no request
+ * that contains a revision is sent to a different cluster epoch.
  */
 import type * as wire from '../../gen/index.js';
 import { delayMs } from '../../lib/backoff.js';
@@ -45,16 +48,21 @@ export interface ConnectionOptions extends StreamTerms {
   readonly session: SessionPlan;
   readonly timeoutMs: number;
   readonly failFast: boolean;
-  /** What the client says of itself. */
+  /** Human-readable description of the client, attached to its session. */
   readonly label: string;
   readonly log: ClientLogger;
 }
 
 const CLOSE_MS_MAX = 1_000;
 const PROBE_ANSWER_MS = 2_000;
-/** After so many refusals with SEQ_GAP the session is given up: the cluster expects another seq than we have. */
+/**
+ * Number of SEQ_GAP rejections after which the session is abandoned, because the client and the
+ * cluster disagree on the sequence number.
+ */
 const GAPS_MAX = 4;
-/** A connection that nobody uses is closed, so that it does not keep its process alive. */
+/**
+ * Idle timeout after which an unused stream is closed, so that it does not keep the process alive.
+ */
 const IDLE_MS_MAX = 10_000;
 
 export class Connection {
@@ -67,13 +75,19 @@ export class Connection {
   readonly #stream: StreamLink;
   readonly #alarm: Alarm;
   readonly #keepAlive: (isNeeded: boolean) => void;
-  /** All calls of one turn go in one frame. */
+  /** Schedules a flush, so that all calls of one event-loop iteration are sent in one frame. */
   readonly #schedule = atTurnEnd(() => this.#flush());
   readonly #forgetCluster: () => void;
-  /** It takes calls; it takes none, and ends its session; or it is over for good, and why. */
+  /**
+   * `open` accepts calls. `closing` rejects new calls and closes the session. An error means that
+   * the connection has ended permanently, and gives the cause.
+   */
   #state: 'open' | 'closing' | RollcallError = 'open';
   #closed: Promise<void> | undefined;
-  /** After a refusal calls wait for a while, so that nothing overtakes what has to go again. */
+  /**
+   * After a rejection, sending pauses until this time, so that later calls do not overtake the one
+   * being retried.
+   */
   #heldUntilMs = 0;
   #usedAtMs: number;
   #isUnsure = false;
@@ -106,12 +120,18 @@ export class Connection {
     if (!session.isLazy) changed();
   }
 
-  /** Why it has ended for good: closed, or its session lost. */
+  /**
+   * The error that permanently ended the connection (closed or session lost), or undefined while it
+   * is usable.
+   */
   get end(): RollcallError | undefined {
     return typeof this.#state === 'string' ? undefined : this.#state;
   }
 
-  /** Looks at the clock: a process that stood still may ask before its timers ring. */
+  /**
+   * Returns true if the connection has ended. It checks the clock directly, because after a process
+   * pause this may run before the overdue timers fire.
+   */
   hasEnded(): boolean {
     const isLost = this.end === undefined && this.keeper.tick(this.#time.nowMs());
     if (isLost) this.#loseSession(sessionEnded('the cluster did not answer for too long'));
@@ -128,7 +148,10 @@ export class Connection {
     return promise;
   }
 
-  /** To a member that is known to be of the cluster and takes it now; otherwise the report is not asked for. */
+  /**
+   * Sends a call statistics report if a verified member can accept it now. Otherwise returns false
+   * without invoking `buildReport`.
+   */
   tell(report: () => Outgoing<wire.CallReport>): boolean {
     const isHeard = this.#stream.wasHeard && this.#stream.canSend;
     if (isHeard) this.#stream.send({ operations: [], calls: report() });
@@ -140,13 +163,16 @@ export class Connection {
     return { session, watches: this.watches.describe() };
   }
 
-  /** Why nothing came of it, as far as is known. */
+  /**
+   * Returns the most specific known cause of a failure, or else a TIMEOUT error with
+   * `timeoutMessage`.
+   */
   failure(otherwise: string): RollcallError {
     const end = this.end?.code === 'CLOSED' ? undefined : this.end;
     return end ?? this.#options.links.lastError ?? new RollcallError('TIMEOUT', otherwise);
   }
 
-  /** Closes its session, if it has one; what is under way fails. */
+  /** Closes the connection and its session, if any. Pending calls fail. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -162,14 +188,16 @@ export class Connection {
       const operation = new Operation(request, CLOSE_MS_MAX);
       const answered = operation.promise();
       this.#accept(operation as Operation);
-      // A session that cannot be closed now ends by its timeout.
+      // Ignore errors: a session that cannot be closed now expires after its timeout.
       await answered.catch(() => undefined);
     }
     this.#finish(closed());
     this.keeper.closed();
   }
 
-  /** Why a call cannot be taken, or undefined when it can. */
+  /**
+   * Returns the error with which a new call must be rejected, or undefined if it can be accepted.
+   */
   #refusal(timeoutMs: number, signal: AbortSignal | undefined): RollcallError | undefined {
     if (this.#state !== 'open') return this.end ?? closed();
     const problem = timeoutProblem(timeoutMs);
@@ -185,7 +213,7 @@ export class Connection {
     this.#schedule();
   }
 
-  // ---- What is sent ----
+  // ---- Sending requests ----
 
   #flush(): void {
     if (this.end !== undefined) return;
@@ -215,7 +243,7 @@ export class Connection {
     this.#alarm.by(nowMs + waitMs);
   }
 
-  /** As much as the stream takes now. */
+  /** Sends pending operations and session heartbeats until the stream signals backpressure. */
   #send(nowMs: number): void {
     const { keeper } = this;
     while (this.#stream.canSend) {
@@ -227,7 +255,10 @@ export class Connection {
     }
   }
 
-  /** Watches need nobody's consent; then comes the session, and only then what depends on it. */
+  /**
+   * Builds the next frame. Watches come first because they need no session, then the session
+   * handshake, then the calls that depend on the session.
+   */
   #nextOperations(nowMs: number): OperationMessage[] {
     const { keeper } = this;
     const outbox = this.#outbox;
@@ -235,15 +266,17 @@ export class Connection {
     const takeId = (): number => outbox.takeId();
     const isHeld = nowMs < this.#heldUntilMs || keeper.isGreeting;
     outbox.giveUpLate(nowMs, this.#tooLate);
-    // Even a session that is not usable yet can be closed.
+    // A close request only needs an attached session, even one that cannot accept writes yet.
     const canWrite = this.#state === 'closing' ? keeper.isAttached : keeper.canWrite;
     if (!isHeld && outbox.hasNext(canWrite)) watches.beforeCalls();
     const messages = watches.takeMessages(takeId);
     if (isHeld || watches.hasUnsent) return messages;
-    // A session speaks before all that is ordered. A lazy one waits for changes: reads need it not.
+    // The session must be attached before any ordered request. A lazy session is opened only on the
+    // first write, because reads do not need one.
     if (!keeper.isAttached && (!keeper.plan.isLazy || outbox.nextIsWrite)) {
       const id = takeId();
-      // A busy member that gave it up would be sent another one, behind which everything waits again.
+      // Use the maximum timeout. If a busy member timed out the handshake, the retry would block
+      // all queued calls again.
       const timeoutMs = REQUEST_TIMEOUT_MS_MAX;
       messages.push({ id, seq: 0, timeoutMs, ...keeper.greet(id, nowMs) });
       return messages;
@@ -253,13 +286,14 @@ export class Connection {
     return messages.length === 0 ? own : [...messages, ...own];
   }
 
-  // ---- What is answered ----
+  // ---- Handling responses ----
 
   #onItem({ response, watch, touched, bookmark, live, stale, ended }: wire.StreamItem): void {
     if (response !== undefined) this.#onResponse(response);
     else if (watch?.response !== undefined) this.watches.receive(watch.id, watch.response);
     else if (touched !== undefined) this.keeper.touched(touched, this.#time.nowMs());
-    // A leader is confirmed, and everything up to the revision was delivered.
+    // Both `bookmark` and `live` mean that a leader is confirmed and all events up to the revision
+    // were delivered.
     else if (bookmark !== undefined) this.watches.confirm(bookmark);
     else if (live !== undefined) this.watches.confirm(live);
     else if (stale !== undefined) {
@@ -281,7 +315,8 @@ export class Connection {
       const revision = revisionOf(response);
       if (revision > this.seen.revision) this.seen.revision = revision;
       const isSeen = operation.isAwaited && !operation.isAct;
-      // Its answer came too early to be shown: it goes again for the same result, and everything after it.
+      // The response would be delivered out of order with the watches. Resend this operation, which
+      // returns the same result, and all later ones.
       if (isSeen && this.watches.isPassedBy(revision)) this.#outbox.rewindTo(operation);
       else this.#outbox.settle(operation, response);
     }
@@ -308,7 +343,8 @@ export class Connection {
     const error = errorFrom(detail, this.#stream.endpoint, isTransaction);
     const verdict = verdictOf(detail, operation.isWrite);
     const isLostCount = detail.code === 'SEQ_GAP' && operation.refusals >= GAPS_MAX;
-    // Then everything that was sent goes again at another member, as when this one dies.
+    // If the member is at fault, all in-flight operations are resent to another member, as if it
+    // had died.
     const isFaulty = isMemberAtFault(detail.code);
     if ((verdict === 'over' || isLostCount) && operation.isWrite) this.#loseSession(error);
     else if (verdict === 'moved' && operation.isWrite) this.#onEnded('moved');
@@ -325,7 +361,7 @@ export class Connection {
     return delayMs(REQUEST_BACKOFF, failures, this.#options.random);
   }
 
-  // ---- Endings ----
+  // ---- Failures and session loss ----
 
   #onGarbled(cause: RollcallError): void {
     const operation = this.#outbox.suspect();
@@ -334,14 +370,21 @@ export class Connection {
     if (!this.#outbox.condemn(operation, error)) this.#loseSession(error);
   }
 
-  /** Whoever asks now hears it now. What was let in before stays: its owner may get his roles, or a new token, any moment. */
+  /**
+   * Handles an authentication or permission failure. Pending calls and new watches fail
+   * immediately. Established watches and sessions are kept, because the client may get a new token
+   * or its roles back at any moment.
+   */
   #onTurnedAway(error: RollcallError): void {
     this.#outbox.giveUpAll((outcome) => withOutcome(error, outcome));
     this.watches.refuseNew(error);
     if (!this.keeper.plan.isLazy && this.keeper.id === undefined) this.#loseSession(error);
   }
 
-  /** It is known whether all endpoints belong to one cluster; if not, `error` says so. */
+  /**
+   * Called when the check that all endpoints belong to one cluster completes. `error` is set if
+   * they do not.
+   */
   #onSure(error: RollcallError | undefined): void {
     this.#isUnsure = false;
     if (this.end !== undefined) return;
@@ -353,16 +396,20 @@ export class Connection {
     this.#schedule();
   }
 
-  /** The client has gone over to another history. */
+  /** Called when the client has switched to another cluster epoch. */
   #onMoved(): void {
     this.#outbox.refuseOutdated(ofAnotherHistory());
     this.watches.startOver();
-    // In the words of any other loss: what was kept alive by it is made anew.
+    // Report this as an ordinary session loss, so that everything that depends on the session is
+    // recreated.
     if (this.keeper.id === undefined) this.#restart(0);
     else this.#loseSession(sessionEnded('another cluster answers now, or this one was restored'));
   }
 
-  /** What was sent will not be answered on any stream that is still open. */
+  /**
+   * Resets per-stream state after the stream is gone, because in-flight requests will never get a
+   * response.
+   */
   #detached(): void {
     this.#outbox.rewind();
     this.watches.detached();
@@ -374,7 +421,7 @@ export class Connection {
     this.#detached();
   }
 
-  /** The same member, a new stream. */
+  /** Reopens the stream to the same member, and pauses sending for `waitMs`. */
   #restart(waitMs: number): void {
     this.#drop();
     this.#heldUntilMs = this.#time.nowMs() + waitMs;
@@ -412,7 +459,7 @@ export class Connection {
     this.#keepAlive(false);
   }
 
-  // ---- Time ----
+  // ---- Timers ----
 
   readonly #tooLate = (operation: Operation): RollcallError =>
     tooLate(operation, this.#stream.wasHeard ? undefined : this.#options.links.lastError);
@@ -420,7 +467,8 @@ export class Connection {
   #onAlarm(wasStill: boolean): void {
     if (this.end !== undefined) return;
     const nowMs = this.#time.nowMs();
-    // Otherwise the alarm rings again at once, and answers that lie there are heard before.
+    // Skip expiry after a process pause. The timer fires again immediately, so buffered responses
+    // are read first.
     if (!wasStill) this.#outbox.expire(nowMs, this.#tooLate);
     if (this.hasEnded()) return;
     this.#stream.checkSilence(nowMs, this.#isAwaiting);
@@ -434,31 +482,40 @@ export class Connection {
     return this.#outbox.openCount > 0 || this.keeper.isGreeting || this.#stream.isConnecting;
   }
 
-  /** A member that is relied on and says nothing is asked for an answer: one that hangs gives none, and is left. */
+  /**
+   * Probes a member that has gone quiet while watches or the session depend on it. A hung member
+   * does not respond, which triggers failover.
+   */
   #checkMember(nowMs: number, wasStill: boolean): void {
     const hasWatches = this.watches.size > 0;
     if (hasWatches) this.watches.checkAge();
     const isReliedOn = hasWatches || nowMs >= this.keeper.doubtDueMs;
-    // A member says only once that it has no leader, perhaps while no other was in reach or better off.
+    // A member reports a lost leader only once, possibly when no better member was reachable, so
+    // retry the failover here.
     if (isReliedOn || this.#isAwaiting) this.#stream.leaveLeaderless();
     const isQuiet = nowMs >= this.#stream.heard.quietAtMs && !this.#isAwaiting;
     if (!isReliedOn || !isQuiet || !this.#stream.isOpen) return;
-    // After a standstill the member's answer may be waiting unread. The probe is left to the next alarm, which rings soon.
+    // After a process pause, the member's response may be buffered but unread. Defer the probe to
+    // the next timer tick, which is due soon.
     if (wasStill) return;
     this.#outbox.add(new Operation<unknown>(planProbe(), PROBE_ANSWER_MS), nowMs);
   }
 
-  /** Unless it is used, it keeps its process alive no longer. The next call opens a stream anew. */
+  /**
+   * Closes the stream if it is unused, so that it does not keep the process alive. The next call
+   * opens a new stream.
+   */
   rest(): void {
     if (this.#isWanted || this.#state === 'closing' || !this.#stream.isOpen) return;
     this.#drop();
     if (!this.keeper.plan.isLazy) return;
-    // Left to expire by itself. Seqs belong to a session: the next one counts anew.
+    // Let the session expire on its own. Sequence numbers are per session, so the next session
+    // starts counting again.
     this.keeper.lost();
     this.#outbox.sessionLost(closed());
   }
 
-  /** Sets the alarm for whatever is due first. */
+  /** Sets the timer to the earliest pending deadline. */
   #arm(nowMs: number): void {
     const isWanted = this.#isWanted;
     if (isWanted) this.#usedAtMs = nowMs;
@@ -466,7 +523,8 @@ export class Connection {
     const { keeper } = this;
     const soonestMs = nowMs + SILENCE_CHECK_MS;
     const dues = [this.#outbox.nextDueMs(), Math.max(soonestMs, keeper.touchDueMs)];
-    // To the millisecond: past it, the leader may give away what the session owns.
+    // This deadline must be exact: after it, the leader may expire the session and release what it
+    // owns.
     dues.push(keeper.believedUntilMs(nowMs));
     if (nowMs < this.#heldUntilMs) dues.push(this.#heldUntilMs);
     if (this.#isAwaiting) dues.push(soonestMs);

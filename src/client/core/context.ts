@@ -1,14 +1,17 @@
 /**
- * In whose `AsyncLocalStorage` context code of the application runs: in the one in which it was handed over, never in that of
- * the request which happened to open a connection, or to be under way when news came. What all requests share runs in
- * none of theirs, which would live on with it.
+ * `AsyncLocalStorage` context propagation. Application callbacks run in the context in which they
+ * were registered, not in that of a request that happened to open the connection or to be in flight
+ * when an event arrived. Shared resources run outside any request's context, so that they do not
+ * keep it alive.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-/** Runs something for nobody in particular: in the context in which the SDK was loaded. */
+/**
+ * Runs a function outside any request's async context, in the context in which the SDK was loaded.
+ */
 export const outside = AsyncLocalStorage.snapshot();
 
-/** The same function, run in the present context wherever it is called. */
+/** Binds a function to the current async context, regardless of where it is later called. */
 export function kept<Args extends unknown[], Result>(
   run: (...args: Args) => Result,
 ): (...args: Args) => Result {
@@ -16,7 +19,7 @@ export function kept<Args extends unknown[], Result>(
   return (...args) => inContext(run, ...args);
 }
 
-/** Its listeners hear of the end in the context in which it began. */
+/** An abort signal whose listeners run in the async context in which it was created. */
 export class EndSignal {
   readonly #controller = new AbortController();
   readonly end = kept((reason: Error) => this.#controller.abort(reason));

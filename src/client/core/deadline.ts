@@ -1,18 +1,24 @@
-/** When a caller waits no more: his signal, a deadline, or both in one. Nothing of it is left when the wait has ended. */
+/**
+ * Deadline and cancellation helpers, which combine a caller's abort signal and timeout into one
+ * signal. All timers and listeners are removed when the wait ends.
+ */
 
 import type { Time } from '../../lib/environment.js';
 import { startTimer } from '../../lib/time/timeout.js';
 
 export interface LimitTerms {
   readonly time: Time;
-  /** Unset: the signal alone ends it. */
+  /** Timeout in milliseconds. If undefined, only the signals end the wait. */
   readonly timeoutMs: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Ends it, too: of what the caller uses, as his client. */
+  /** Additional signal that ends the wait when the owning object, such as the client, is closed. */
   readonly over?: AbortSignal | undefined;
 }
 
-/** `wait` is given a signal that aborts when either says so. The process stays alive for as long. */
+/**
+ * Runs `wait` with a signal that aborts on timeout or cancellation. The timer keeps the process
+ * alive until then.
+ */
 export async function underLimit<T>(
   { time, timeoutMs, signal, over }: LimitTerms,
   wait: (limit: AbortSignal) => Promise<T>,
@@ -31,7 +37,9 @@ export async function underLimit<T>(
   }
 }
 
-/** For a call of several parts: each has what is left of the time that all of them have together. */
+/**
+ * Shares one timeout across the steps of a multi-step call. Each step gets the time that remains.
+ */
 export function sharedLimit(
   timeoutMs: number,
   nowMs: () => number,
@@ -47,8 +55,9 @@ export function sharedLimit(
 }
 
 /**
- * Callers' signals: thousands of calls, watches and clients may share one, and each signal gets one
- * listener however many wait on it. Invariant: a signal is listened to exactly as long as somebody waits.
+ * The callbacks waiting on one abort signal. Thousands of calls, watches and clients may share a
+ * signal, so each signal gets a single listener. Invariant: the listener is attached exactly while
+ * at least one callback is waiting.
  */
 
 interface Waiting {
@@ -58,7 +67,10 @@ interface Waiting {
 
 const waitingOn = new WeakMap<AbortSignal, Waiting>();
 
-/** Calls `run`, of which each is its own, once when the signal aborts. Returns how to take it back. */
+/**
+ * Calls `callback` once when the signal aborts, and returns a function that unregisters it. Each
+ * registration must use a distinct function.
+ */
 export function onAbort(signal: AbortSignal, run: () => void): () => void {
   const { runs } = waitingOn.get(signal) ?? listen(signal);
   runs.add(run);

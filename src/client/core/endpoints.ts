@@ -1,7 +1,8 @@
 /**
- * Whom to call next: pure. Knows the configured endpoints and those learned from the cluster, prefers
- * whoever failed longest ago, random among equals, and never says "none" while it knows one: when all
- * rest after a failure, it says how long.
+ * Selects the member endpoint to connect to next, from the configured endpoints and those
+ * discovered from the cluster. It picks randomly among healthy endpoints, and otherwise the one
+ * that failed longest ago. If all endpoints are in backoff, it still returns one, with the time to
+ * wait.
  */
 import { type Backoff, delayMs } from '../../lib/backoff.js';
 import type { Random } from '../../lib/environment.js';
@@ -9,27 +10,40 @@ import { type History, isSameHistory } from '../../model/cluster-epoch.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { RECONNECT_BACKOFF } from './time.js';
 
-/** Whoever belongs to another cluster is looked at again this often. */
+/** Retry interval for an endpoint that belongs to another cluster. */
 const SHUNNED_REST_MS = 30_000;
-/** A cluster that starts again is back by then. One that has nobody left is never: its last sessions are over. */
+/**
+ * Maximum expected downtime of a restarting cluster. After this, the client may switch to a cluster
+ * that has replaced it. For an endpoint already marked foreign, it waits until all old sessions
+ * would have expired.
+ */
 const RESTART_MS_MAX = 10_000;
-/** A member that ended is back by then, if anybody started it again. */
+/**
+ * Time after which a failed endpoint is considered healthy again, because a restarted member should
+ * be back by then.
+ */
 const SUSPECT_MS = 3_000;
-/** A cluster has a handful of members; what learns more than this is misled. */
+/**
+ * Maximum number of tracked endpoints. A cluster has only a few members, so more indicates bad
+ * data.
+ */
 const ENDPOINTS_MAX = 64;
 
 interface EndpointRecord {
   readonly endpoint: string;
   readonly isConfigured: boolean;
   failures: number;
-  /** Not tried again before this time. */
+  /** End of the backoff period. The endpoint is not retried before this time. */
   restsUntilMs: number;
   failedAtMs: number;
-  /** Of the last failure, while it is failing. */
+  /** Message of the last failure. Cleared when a connection succeeds. */
   lastError: string | undefined;
-  /** Of the member there, by its last word; undefined: it has said nothing yet. */
+  /** The cluster epoch that this endpoint last reported, or undefined if it has reported none. */
   history: History | undefined;
-  /** Another history answered there while ours answered elsewhere. */
+  /**
+   * True if this endpoint reported a different cluster epoch while the client's own cluster was
+   * reachable elsewhere.
+   */
   isShunned: boolean;
 }
 
@@ -39,7 +53,7 @@ export class Endpoints {
   readonly #random: Random;
   readonly #mayLearn: (endpoint: string) => boolean;
 
-  /** `mayLearn`: whether a member that the cluster names may be called at all. */
+  /** `isAllowed` decides whether an endpoint discovered from the cluster may be used. */
   constructor(
     endpoints: readonly string[],
     random: Random,
@@ -56,7 +70,7 @@ export class Endpoints {
     return [...this.#records.keys()];
   }
 
-  /** Every endpoint failed at its last try. */
+  /** True if the last connection attempt to every endpoint failed. */
   get allFailed(): boolean {
     return [...this.#records.values()].every(({ failures }) => failures > 0);
   }
@@ -69,7 +83,10 @@ export class Endpoints {
     }));
   }
 
-  /** The members as the cluster tells them: configured ones stay whatever it says. */
+  /**
+   * Replaces the discovered endpoints with the member list that the cluster reported. Configured
+   * endpoints are always kept.
+   */
   learn(endpoints: readonly string[]): void {
     const named = new Set(endpoints.filter(this.#mayLearn));
     for (const { endpoint, isConfigured } of this.#records.values()) {
@@ -78,13 +95,15 @@ export class Endpoints {
     for (const endpoint of named) this.#add(endpoint, false);
   }
 
-  /** The member there has said whose it is. */
+  /** Records the cluster epoch that the member at `endpoint` reported. */
   told(endpoint: string, history: History): void {
     const record = this.#records.get(endpoint);
     if (record !== undefined) record.history = history;
   }
 
-  /** What was said before counts no more, and whoever was shunned for it may be called at once. */
+  /**
+   * Clears all recorded epochs, and makes endpoints that were marked foreign available immediately.
+   */
   forgetHistories(): void {
     for (const record of this.#records.values()) {
       if (record.isShunned) record.restsUntilMs = 0;
@@ -93,7 +112,10 @@ export class Endpoints {
     }
   }
 
-  /** `own` answers: those who said otherwise are shunned from now on. Returns who was not before. */
+  /**
+   * Marks endpoints whose epoch differs from `currentEpoch` as foreign. Called when the client's
+   * own cluster has responded. Returns the newly marked endpoints.
+   */
   shunOthers(own: History): { readonly endpoint: string; readonly history: History }[] {
     const shunned = [];
     for (const record of this.#records.values()) {
@@ -105,8 +127,9 @@ export class Endpoints {
   }
 
   /**
-   * Whether nobody answers for `own` any more, so that the member at `endpoint` may be followed: at once when all
-   * endpoints are others' by now, else when ours has been away for longer than any trouble of it lasts.
+   * Returns true if the client's cluster epoch is gone, so that it may switch to the one at
+   * `endpoint`. That is the case immediately if all endpoints report other epochs, and otherwise
+   * once the cluster has been unreachable for longer than a normal outage.
    */
   haveLeft(own: History, endpoint: string, awayMs: number): boolean {
     const others = [...this.#records.values()].filter((each) => each.endpoint !== endpoint);
@@ -136,14 +159,15 @@ export class Endpoints {
     record.lastError = reason;
   }
 
-  /** Who can be called soonest. */
+  /** Returns the endpoint that can be tried soonest, and how long to wait before trying it. */
   choose(nowMs: number) {
     return this.#choose([...this.#records.values()], nowMs, ({ failures }) => failures === 0);
   }
 
   /**
-   * For the spare connection, beside `endpoint`, which is in use. There is time to try a member that failed a while ago.
-   * Without that, a restarted member would get no clients until the others fail. Undefined: there is no other.
+   * Chooses an endpoint other than the active `endpoint` for the standby connection, or returns
+   * undefined if there is none. Members that failed a while ago are eligible again; otherwise a
+   * restarted member would get no clients until the others failed.
    */
   chooseBeside(endpoint: string, nowMs: number) {
     const others = [...this.#records.values()].filter((each) => each.endpoint !== endpoint);

@@ -1,6 +1,7 @@
 /**
- * A channel over gRPC: one HTTP/2 connection of its own, kept alive, never re-made here. Its address is
- * used as it stands: no proxy from the environment, no service configuration from DNS.
+ * gRPC implementation of `Channel`: one dedicated HTTP/2 connection with keepalive pings, which is
+ * never reconnected here. The address is used as given, ignoring proxy environment variables and
+ * DNS service config.
  */
 import { isIP } from 'node:net';
 import {
@@ -37,18 +38,20 @@ import { inNamespace, ShownToken, showToken } from './token.js';
 
 type SessionCall = ClientDuplexStream<Outgoing<wire.StreamRequest>, wire.StreamResponse>;
 
-/** Snapshots come in parts well below this. */
+/** Maximum size of a received message. Snapshots arrive in chunks well below this. */
 const RECEIVE_BYTES_MAX = 16 * 1024 * 1024;
-/** How long it may take to be told why a connection cannot be made. */
+/** Timeout for the probe RPC that finds out why a connection or call failed. */
 const REASON_MS_MAX = 200;
-/** A stream whose end the member does not confirm is cut. */
+/** How long to wait for the member to confirm a stream close before cancelling the call. */
 const END_MS_MAX = 500;
 
 const OPTIONS: ChannelOptions = {
-  // grpc-js pings a connection however much it is used. Every ten seconds, pings were half of all that an idle client sent.
+  // grpc-js sends keepalive pings even on busy connections. At a ten-second interval, pings made up
+  // half of an idle client's traffic.
   'grpc.keepalive_time_ms': 30_000,
-  // Members that fall silent are left much sooner, by what they owe an answer to. This ends what nobody uses, and must not end
-  // what works: where the process stands still for longer than this, the alarm rings before the ping has left.
+  // Unresponsive members are detected much sooner through their overdue responses. This timeout
+  // only cleans up unused connections and must be generous: if the process pauses for longer, the
+  // timer fires before the ping is even sent and kills a healthy connection.
   'grpc.keepalive_timeout_ms': 20_000,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc.max_receive_message_length': RECEIVE_BYTES_MAX,
@@ -68,10 +71,16 @@ export function grpcChannels(
   };
 }
 
-/** Adds to the headers of a call who the client is. Throws UNAUTHENTICATED when it has no token to show. */
+/**
+ * Adds the client's token and namespace to a call's headers. Throws UNAUTHENTICATED if a token is
+ * configured but unavailable.
+ */
 type Introduce = (metadata: Metadata) => Metadata;
 
-/** Numbers are named as such: grpc-js would make a DNS resolver for each connection, to ask it nothing. */
+/**
+ * Returns the gRPC target for an endpoint. IP addresses get an `ipv4:` or `ipv6:` scheme; otherwise
+ * grpc-js would create an unneeded DNS resolver for each connection.
+ */
 function targetOf(endpoint: string): string {
   const family = isIP(hostOf(endpoint));
   return family === 0 ? endpoint : `ipv${family}:${endpoint}`;
@@ -100,20 +109,23 @@ class GrpcChannel implements Channel {
     const channel = this.#client.getChannel();
     const look = (): void => {
       if (this.#isClosed) return;
-      // Asked for again, a connection that is lost would be made anew, which is for others to decide.
+      // Request a connection only until the first one succeeds. Otherwise grpc-js would reconnect,
+      // which is the caller's decision.
       const state = channel.getConnectivityState(!this.isConnected);
       if (state === connectivityState.READY && !this.isConnected) {
         this.isConnected = true;
         watcher.connected();
         if (this.#isClosed) return;
       }
-      // What was connected and is not any more has failed: a new channel is made, by whoever wants one.
+      // A connection that was ready and no longer is counts as failed. The caller creates a new
+      // channel if it needs one.
       const isLost = this.isConnected && state !== connectivityState.READY;
       if (isLost || state === connectivityState.TRANSIENT_FAILURE)
         void this.#failure().then((error) => watcher.failed(error));
       else channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, look);
     };
-    // It is shared: the request that comes first is to leave nothing of itself with it.
+    // The connection is shared, so it must not capture the async context of the request that opens
+    // it.
     outside(look);
   }
 
@@ -128,7 +140,8 @@ class GrpcChannel implements Channel {
     const call: SessionCall = withoutStacks(() =>
       this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, headers, {}),
     );
-    // Before the stream's own listeners, which hand on what came with it.
+    // Register these before the stream's own listeners, so that the cluster epoch is recorded
+    // before the frame or error is delivered.
     call.once('data', (frame: wire.StreamResponse) => this.#told.heard(frame.clusterEpoch));
     call.once('error', ({ metadata }: ServiceError) => this.#told.heardIn(metadata));
     const stream = streamOver(call, this.endpoint, handler);
@@ -143,7 +156,7 @@ class GrpcChannel implements Channel {
     terms: AskTerms,
   ): Promise<Response> {
     return this.#unary(method, request, terms).catch((error: ServiceError | RollcallError) => {
-      // Without a token it was not even sent.
+      // A RollcallError here means that no token was available and the request was never sent.
       if (isRollcallError(error)) throw error;
       if (!this.isConnected) throw this.#unreachable(error);
       throw streamFailure(error, this.endpoint);
@@ -163,7 +176,8 @@ class GrpcChannel implements Channel {
       const text = `${endpoint}: the connection was lost`;
       return withoutStacks(() => new RollcallError('UNAVAILABLE', text, { endpoint }));
     }
-    // Only a call is told why: on a connection that cannot be made it fails at once.
+    // grpc-js reports the cause of a connection failure only to calls, so send one. It fails
+    // immediately on a broken channel.
     const terms = { timeoutMs: REASON_MS_MAX };
     const why = await this.#unary(services.Cluster.Status, {}, terms, meantFor('')).then(
       () => undefined,
@@ -172,7 +186,7 @@ class GrpcChannel implements Channel {
     return this.#unreachable(why);
   }
 
-  /** It was never connected, so nothing was sent. */
+  /** Creates the error for a channel that never connected, where no request can have been sent. */
   #unreachable(cause: ServiceError | undefined): RollcallError {
     const { endpoint } = this;
     const details = cause?.details ?? '';
@@ -243,12 +257,13 @@ function streamOver(call: SessionCall, endpoint: string, handler: StreamHandler)
 }
 
 /**
- * Errors that `make` creates have no stack trace; grpc-js creates one for each call. Here a trace would show only the inside of
- * grpc-js and of this channel, and taking them was a seventh of what it cost to move to another member.
+ * Runs `fn` with stack trace capture disabled. grpc-js creates an Error for each call, whose trace
+ * would show only library internals. Capturing those traces took one seventh of the cost of failing
+ * over to another member.
  */
 function withoutStacks<Made>(make: () => Made): Made {
   const { stackTraceLimit } = Error;
-  // An application may have frozen `Error`: an assignment would throw then.
+  // Use Reflect.set, because an assignment throws if the application has frozen `Error`.
   Reflect.set(Error, 'stackTraceLimit', 0);
   try {
     return make();
@@ -257,7 +272,7 @@ function withoutStacks<Made>(make: () => Made): Made {
   }
 }
 
-/** It ends like one that a member refuses. */
+/** Returns a stream that fails on the next tick with `error`, as if the member had rejected it. */
 function unopened(error: RollcallError, handler: StreamHandler): ChannelStream {
   let isClosed = false;
   ownTimers.nextTick(() => isClosed || handler.ended(error));
@@ -273,13 +288,17 @@ export function ended(endpoint: string): RollcallError {
   return lost(endpoint, 'ended the stream');
 }
 
-/** What one side could not take from the other: repeating it elsewhere may end the same way. */
+/**
+ * gRPC status codes for a message that one side could not process. A retry on another member may
+ * fail in the same way.
+ */
 const GARBLED: ReadonlySet<number> = new Set([statusCode.INTERNAL, statusCode.RESOURCE_EXHAUSTED]);
 
 export function streamFailure(error: ServiceError, endpoint: string): RollcallError {
   const failure = toRollcallError(error, endpoint);
   if (failure.code === 'UNAVAILABLE' && error.code === statusCode.UNIMPLEMENTED) {
-    // Every member has this stream: it is no request's fault, and another endpoint may be one.
+    // Every member implements the session stream, so this endpoint is not a member. The request is
+    // not at fault, and another endpoint may work.
     const why = 'no member serves clients there: is it the port for clients (8655)?';
     return new RollcallError('UNAVAILABLE', `${endpoint}: ${why}`, { endpoint, cause: error });
   }
@@ -294,7 +313,7 @@ function plainDetails(details: string): string {
   return details === 'Connection dropped' ? 'the connection was lost' : details;
 }
 
-/** What grpc-js says when something is wrong with the address, and what that means. */
+/** Maps fragments of grpc-js connection errors to user-facing explanations. */
 const STRANGERS: readonly (readonly [string, string])[] = [
   ['ECONNREFUSED', 'the connection was refused'],
   ['Name resolution failed', 'host name lookup failed'],
@@ -305,7 +324,7 @@ const STRANGERS: readonly (readonly [string, string])[] = [
   ],
 ];
 
-/** What grpc-js says of a connection that could not be made, without what only its authors need. */
+/** Converts a grpc-js connection error to a user-facing explanation, without library internals. */
 function whyUnreachable(details: string): string {
   const known = STRANGERS.find(([said]) => details.includes(said));
   const problem = known?.[1] ?? memberProblem(details, 'this member');
@@ -317,7 +336,10 @@ function whyUnreachable(details: string): string {
     : last.replace(HOST_MISMATCH, '');
 }
 
-/** A failed call carries its ErrorDetail in a trailer; without one it is the network's doing. */
+/**
+ * Converts a gRPC error. Errors from a member carry an ErrorDetail trailer; an error without one is
+ * a network failure.
+ */
 function toRollcallError(error: ServiceError, endpoint: string): RollcallError {
   const [trailer] = error.metadata?.get(ERROR_TRAILER) ?? [];
   if (Buffer.isBuffer(trailer)) return errorFrom(codec('ErrorDetail').decode(trailer), endpoint);
@@ -327,24 +349,24 @@ function toRollcallError(error: ServiceError, endpoint: string): RollcallError {
   return new RollcallError(code, text, { outcome: 'unknown', endpoint, cause: error, reason });
 }
 
-/** `history`: empty when whichever answers will do. */
+/** Creates call headers that require the given cluster epoch. An empty `epoch` accepts any. */
 export function meantFor(history: string): Metadata {
   const metadata = new Metadata();
   if (history !== '') metadata.set(HISTORY_HEADER, history);
   return metadata;
 }
 
-/** What the member at the other end of a connection has said. */
+/** Tracks the cluster epoch reported by the member at the other end of a connection. */
 export class ToldHistory {
   /** Undefined until the member has sent its cluster epoch. */
   last: History | undefined;
 
-  /** Headers of an answer, or the trailers of a failure. */
+  /** Reads the cluster epoch from response headers, or from the trailers of a failed call. */
   heardIn(metadata: Metadata | undefined): void {
     this.heard(String(metadata?.get(HISTORY_HEADER)[0] ?? ''));
   }
 
-  /** As the first message of a stream has it. */
+  /** Records a cluster epoch given as a string, as in the first message of a stream. */
   heard(token: string): void {
     if (token !== '') this.last = parseHistory(token) ?? this.last;
   }

@@ -1,4 +1,7 @@
-/** Where trouble in the background is told, if anybody wants to know: what a logger throws hurts nobody. */
+/**
+ * Logging for the SDK's background activity. The logger is optional, and errors that it throws are
+ * ignored.
+ */
 import { isRollcallError, type RollcallError } from '../../model/errors.js';
 import type { ClientLogger } from '../types.js';
 import { kept } from './context.js';
@@ -13,10 +16,10 @@ export function guarded(logger: ClientLogger | undefined): ClientLogger {
   const told = LOG_LEVELS.map((level) => {
     const tell = kept((fields: object, message: string): void => {
       try {
-        // An async logger that fails would otherwise be an unhandled rejection.
+        // Catch rejections, so that a failing async logger does not cause an unhandled rejection.
         Promise.resolve(logger[level](fields, message) as unknown).catch(ignore);
       } catch {
-        // Nobody is left to be told.
+        // Ignore the error: there is nowhere left to report a failure of the logger itself.
       }
     });
     return [level, tell] as const;
@@ -26,13 +29,16 @@ export function guarded(logger: ClientLogger | undefined): ClientLogger {
 
 export type Aloud = (reason: string) => void;
 
-/** For what its user must learn even if he has given no logger. */
+/**
+ * Returns a function for warnings that must reach the user. Without a logger, it uses
+ * `process.emitWarning`.
+ */
 export function aloud(log: ClientLogger): Aloud {
   if (log === NO_LOG) return (reason) => process.emitWarning(reason, 'RollcallWarning');
   return (reason) => log.warn({}, reason);
 }
 
-/** From where a function of the SDK was called. */
+/** Returns the stack frame from which the application called the given SDK function. */
 export function firstCaller(called: (...args: never) => unknown): string {
   const place: { readonly stack?: string } = {};
   Error.captureStackTrace(place, called);
@@ -42,21 +48,22 @@ export function firstCaller(called: (...args: never) => unknown): string {
 const REASONS: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
 
 /**
- * What lives long and is not let in: a token has ended, or a grant was taken away by mistake. It goes on asking, has the refusal as its
- * `problem` meanwhile, and says it in the log, once for each reason.
+ * Tracks authentication and permission errors of a long-lived object, for example after a token
+ * expires or a grant is revoked by mistake. The owner keeps retrying and exposes the current error.
+ * A warning is logged whenever the error code changes.
  */
 export class LockedOut {
   readonly #log: ClientLogger;
   readonly #what: Readonly<Record<string, string>>;
   problem: RollcallError | undefined;
 
-  /** `what` is not let in, for the log. */
+  /** `logFields` identifies the affected object in log messages. */
   constructor(log: ClientLogger, what: Readonly<Record<string, string>>) {
     this.#log = log;
     this.#what = what;
   }
 
-  /** Whether that is what the error says. */
+  /** Records the error if it is UNAUTHENTICATED or DENIED, and returns whether it was. */
   heed(error: unknown): boolean {
     if (!isRollcallError(error) || !REASONS.has(error.code)) return false;
     if (this.problem?.code !== error.code)
@@ -65,7 +72,7 @@ export class LockedOut {
     return true;
   }
 
-  /** It is let in. */
+  /** Clears the error after access is restored. */
   over(): void {
     this.problem = undefined;
   }

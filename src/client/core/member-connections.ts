@@ -1,7 +1,8 @@
 /**
- * The connections of one client: the member in use and a warm one to another member, already connected,
- * so that leaving a dead or hung member costs no dialling. Everyone who had a stream on a connection
- * that is left is told, once; who left first decides for all.
+ * Manages a client's connections: an active one, and a warm standby to another member so that
+ * failover from a dead or hung member needs no dial. When the active connection is abandoned, every
+ * stream on it is notified once. The first stream to detect a failure triggers the failover for
+ * all.
  */
 import type { MemberInfo } from '../../gen/index.js';
 import { delayMs } from '../../lib/backoff.js';
@@ -27,74 +28,101 @@ export interface LinksOptions {
   readonly dials: Dials;
 }
 
-/** To say whose it is. */
+/** Timeout of the Status and Members RPCs that identify and probe a member. */
 const STATUS_TIMEOUT_MS = 2_000;
-/** A connection that takes longer to be made has company: whichever is made first is used. So has one whose first answer does. */
+/**
+ * Hedging delay. If a connection or its first response takes longer than this, a second member is
+ * dialed in parallel and the first to connect is used.
+ */
 const DIAL_ALONE_MS = 250;
-/** With company every connection costs twice, so the allowance for others counts little here. */
+/**
+ * Fraction of the concurrent-dial allowance that is added to the hedging delay. It is small,
+ * although hedging doubles the cost of each connection.
+ */
 const ALONE_SHARE = 0.1;
-/** Silence allowed while a connection is being made. */
+/** Base timeout for establishing a connection. */
 const CONNECT_MS_MAX = 1_500;
-/** A connection that served for less than this counts as a failed one. */
+/** A connection that lasts less than this counts as a flap. */
 const STEADY_MS = 1_000;
-/** Endpoints of different clusters are looked at again this often, as long as somebody wants one. */
+/**
+ * Retry interval while the configured endpoints belong to different clusters and a call needs a
+ * connection.
+ */
 const TORN_MS = 1_000;
-/** Members say on each stream where all are. For a client that has none, that is asked at most this often. */
+/**
+ * Minimum interval between polls of the member list. Polling is only needed without a session
+ * stream or with older members, because streams push the list.
+ */
 const LEARN_EVERY_MS = 60_000;
 /**
- * The place of the warm connection is filled at a moment left to chance. When a member dies, two thirds of all clients have a
- * place to fill, and the members that are left have the work of the dead one to take over first; and thousands may start at once.
+ * Jitter window for replacing the standby connection. When a member dies, two thirds of all clients
+ * need a new standby while the surviving members are still taking over its load. Thousands of
+ * clients may also start at once.
  */
 const REFILL_WITHIN_MS = 10_000;
-/** The member in use gives reason for doubt, perhaps to thousands at once. */
+/**
+ * Shorter jitter window for dialing a standby when the active member looks unhealthy, which
+ * thousands of clients may notice at once.
+ */
 const HURRIED_WITHIN_MS = 1_000;
-/** A spare connection is put off at most this often, which takes about a minute. Then it is made, however late timers ring. */
+/**
+ * Maximum number of times that dialing the standby is deferred (about one minute in total). After
+ * that it is dialed even if the event loop is lagging.
+ */
 const PUT_OFFS_MAX = 12;
 
 interface Link {
   readonly channel: Channel;
-  /** Since when it is being made, or stands. */
+  /** Time at which dialing started or, once connected, at which the connection was established. */
   sinceMs: number;
   heardAtMs: number | undefined;
   isConnected: boolean;
-  /** Said by the member, which closes the connection then: that it was lost is not the reason. */
+  /**
+   * The member's rejection, which it sends before closing the connection. It is reported instead of
+   * the resulting connection loss.
+   */
   refusal?: RollcallError;
-  /** It is being made no longer, for better or worse. */
+  /** Reports to the dial counter that this dial has finished, successfully or not. */
   readonly settled: () => void;
 }
 
-/** The empty place beside the connection in use. */
+/** Describes the missing standby connection and when to dial it. */
 interface Vacancy {
   readonly current: Link;
-  /** When it is to be filled. */
+  /** Time at which the standby should be dialed. */
   readonly dueMs: number;
-  /** The connection in use serves well, so nothing depends on another one. */
+  /** True if the active connection is healthy, so dialing the standby can be deferred. */
   readonly canWait: boolean;
 }
 
 export class Links {
   readonly state = new StateCell<ClientState>('IDLE');
   readonly cluster: OwnCluster;
-  /** Calls may be sent: the endpoints that answer belong to one cluster. */
+  /**
+   * True once all responding endpoints are known to belong to one cluster, so that calls may be
+   * sent.
+   */
   isSure = true;
   readonly #options: LinksOptions;
   readonly #listeners = new Set<(left: Channel, isWell: boolean) => void>();
   readonly #alarm: Alarm;
-  /** When the place of the warm one may be filled. */
+  /** Earliest time at which a new standby connection may be dialed. */
   #refillDueMs = Number.NEGATIVE_INFINITY;
-  /** The member in use has given reason for doubt since the last refill was planned. */
+  /** True if the active member has looked unhealthy since the standby dial was last scheduled. */
   #isHurried = false;
-  /** How often the refill was put off since the last one. */
+  /** Number of times that the current standby dial has been deferred. */
   #putOffs = 0;
   #learnedAtMs = Number.NEGATIVE_INFINITY;
-  /** Until it is over. */
+  /** The check that all endpoints belong to one cluster, while it is running. */
   #contact: FirstContact | undefined;
-  /** The addresses of the members, if a member named them during the first contact. */
+  /**
+   * Member addresses received during the cluster check. They are applied once the check completes.
+   */
   #toldEarly: readonly string[] | undefined;
   #unsure: ((error: RollcallError | undefined) => void)[] = [];
   #current: Link | undefined;
   #warm: Link | undefined;
-  /** It is being asked how it is. */
+  /** The channel on which a health probe is in flight. */
   #doubted: Channel | undefined;
   #flaps = 0;
   #notBeforeMs = 0;
@@ -107,30 +135,33 @@ export class Links {
     if (options.endpoints.all.length > 1) this.#begin();
   }
 
-  /** Calls once, when they may go, or with the reason why they may not. */
+  /**
+   * Calls the listener once when the cluster check completes, with an error if calls may not be
+   * sent.
+   */
   onceSure(listener: (error: RollcallError | undefined) => void): void {
     this.#unsure.push(listener);
   }
 
-  /** Why no member is in reach; undefined: one is. */
+  /** The last connection error while no member is reachable, or undefined while one is. */
   get cutOffBy(): RollcallError | undefined {
     return this.state.value === 'READY' ? undefined : this.lastError;
   }
 
-  /** No endpoint answers: every one was tried in vain. */
+  /** True if every endpoint has been tried and none is responding. */
   get isExhausted(): boolean {
     return this.#current?.heardAtMs === undefined && this.#options.endpoints.allFailed;
   }
 
-  /** To another member, connected and waiting. */
+  /** The standby channel to another member, if it is connected. */
   get warm(): Channel | undefined {
     return this.#warm?.isConnected === true ? this.#warm.channel : undefined;
   }
 
-  /** A warm one may be needed soon. */
+  /** Dials the standby connection sooner, because a failover may be needed. */
   hurryWarm(): void {
     const nowMs = this.#options.time.nowMs();
-    // Drawn once: the soonest of many draws would be at once, for everybody.
+    // Randomize only once. The minimum of many random delays would be near zero for all clients.
     if (this.#refillDueMs > nowMs + HURRIED_WITHIN_MS) this.#refillLater(nowMs, HURRIED_WITHIN_MS);
     this.#isHurried = true;
     const warm = this.#warm;
@@ -139,13 +170,13 @@ export class Links {
       this.dismissWarm('takes too long to connect');
   }
 
-  /** It would be of no help. */
+  /** Discards the standby connection because it is not a usable failover target. */
   dismissWarm(why: string): void {
     const warm = this.#warm;
     if (warm !== undefined) this.#failed(warm, lost(warm.channel.endpoint, why));
   }
 
-  /** How long a connection may take to be made, as busy as this process is with making them. */
+  /** Connect timeout, extended according to the number of concurrent dials in this process. */
   get connectMsMax(): number {
     return CONNECT_MS_MAX + this.#options.dials.allowanceMs;
   }
@@ -159,7 +190,10 @@ export class Links {
     });
   }
 
-  /** The connection to use, or how long to wait for one. */
+  /**
+   * Returns the active channel, dialing one if necessary, or else the milliseconds to wait before
+   * trying again.
+   */
   current(): Channel | number {
     if (this.state.value === 'CLOSED') return Number.POSITIVE_INFINITY;
     if (this.#current !== undefined) return this.#current.channel;
@@ -173,19 +207,26 @@ export class Links {
     this.#current = link;
     if (!link.isConnected) this.#alarm.by(nowMs + this.#aloneMs);
     else if (!this.isSure) this.#keepWarm();
-    // `#keepWarm` can end the first contact, which closes this connection if the endpoints belong to two clusters.
+    // `#ensureStandby` can complete the cluster check, which closes this connection if the
+    // endpoints belong to different clusters.
     if (this.#current !== link) return this.current();
     this.state.set(this.state.value === 'IDLE' ? 'CONNECTING' : this.state.value);
     return link.channel;
   }
 
-  /** Called for each connection that is left. `isWell`: it stays, as the spare one. */
+  /**
+   * Registers a listener for when the active connection is abandoned. `isHealthy` is true if it
+   * stays open as the standby.
+   */
   onLeave(listener: (left: Channel, isWell: boolean) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** The member answers. False: it belongs to others, and was left. */
+  /**
+   * Records a response on the channel. Returns false if the member belongs to another cluster, in
+   * which case the connection is abandoned.
+   */
   heard(channel: Channel): boolean {
     const link = this.#current;
     if (link === undefined || link.channel !== channel) return true;
@@ -199,7 +240,10 @@ export class Links {
     return true;
   }
 
-  /** It refused what was meant for the history `meant`. True: ours is another by now, and it may be asked again. */
+  /**
+   * Handles a WRONG_CLUSTER rejection of a request that was meant for `expectedEpoch`. Returns true
+   * if the client has since switched epochs and can retry on this channel.
+   */
   misdirected(channel: Channel, meant: string): boolean {
     if (!this.heard(channel)) return false;
     if (this.cluster.history !== meant) return true;
@@ -217,12 +261,15 @@ export class Links {
     this.state.set('READY');
     const fields = { event: 'connection.ready', endpoint, isReconnect };
     log.info(fields, isReconnect ? 'connection regained' : 'connected');
-    // Without another one, there is nobody to turn to yet.
+    // With only one known endpoint there is no failover target, so fetch the member list now.
     if (endpoints.all.length === 1) this.#askMembers(link);
     this.#keepWarm();
   }
 
-  /** It failed, hung or asked to be left. Does nothing when it was left before. */
+  /**
+   * Abandons the active connection because it failed, hung or was closed by the member. Does
+   * nothing if `channel` is no longer active.
+   */
   leave(channel: Channel, error: RollcallError): void {
     const link = this.#current;
     if (link === undefined || link.channel !== channel) return;
@@ -243,7 +290,9 @@ export class Links {
     for (const listener of [...this.#listeners]) listener(channel, false);
   }
 
-  /** A call was not answered in time: whoever does not even say how it is, is left. */
+  /**
+   * Probes a member after a call timed out, and abandons the connection if a Status RPC fails too.
+   */
   doubt(channel: Channel): void {
     if (this.#doubted === channel) return;
     this.#doubted = channel;
@@ -255,7 +304,7 @@ export class Links {
       });
   }
 
-  /** Both are well: the spare connection is used from now on, and the one in use is the spare one. */
+  /** Swaps the active and standby connections, both of which are healthy, to rebalance clients. */
   #trade(current: Link, spare: Link): void {
     this.cluster.used(this.#options.time.nowMs());
     this.#current = spare;
@@ -278,7 +327,10 @@ export class Links {
     this.state.close('CLOSED');
   }
 
-  /** Connections that break soon after they began are not made in a tight circle. */
+  /**
+   * Applies backoff when connections repeatedly break soon after opening, to avoid a tight
+   * reconnect loop.
+   */
   #countFlap(link: Link, nowMs: number): void {
     if (link.heardAtMs === undefined) return;
     this.#flaps = nowMs - link.heardAtMs >= STEADY_MS ? 0 : this.#flaps + 1;
@@ -336,7 +388,10 @@ export class Links {
     this.#contact = contact;
   }
 
-  /** From now on calls say for which history they are meant. */
+  /**
+   * Adopts the cluster epoch and member list after a successful cluster check. Later calls carry
+   * the expected epoch.
+   */
   #settleDown(members: readonly MemberInfo[]): void {
     const nowMs = this.#options.time.nowMs();
     for (const link of [this.#current, this.#warm]) {
@@ -346,7 +401,10 @@ export class Links {
     if (addresses !== undefined) this.learn(addresses);
   }
 
-  /** It is not known which cluster is meant, so none is used. */
+  /**
+   * Handles endpoints that belong to different clusters. The intended cluster is unknown, so all
+   * connections are dropped and the check restarts.
+   */
   #tear(error: RollcallError, contact: FirstContact): void {
     const { endpoints, time } = this.#options;
     const links = [this.#current, this.#warm];
@@ -357,7 +415,10 @@ export class Links {
     this.#begin(contact);
   }
 
-  /** Whose is it? The one in use says it by itself, unless there is another that may say otherwise. */
+  /**
+   * Finds out which cluster a new connection belongs to. The active connection needs no extra RPC
+   * unless the cluster check is running, because its first response carries the epoch.
+   */
   #introduce(link: Link): void {
     const { channel } = link;
     if (this.#contact !== undefined) {
@@ -373,7 +434,10 @@ export class Links {
     }
   }
 
-  /** `there`: how many clients use the member of the spare connection. */
+  /**
+   * Moves to the standby's member if it has far fewer clients. `standbyClients` is that member's
+   * client count.
+   */
   async #evenOut(spare: Link, there: number): Promise<void> {
     const current = this.#current;
     if (current?.heardAtMs === undefined) return;
@@ -391,7 +455,7 @@ export class Links {
     this.#failed(link, stranger(endpoint));
   }
 
-  /** The second connection was made first. */
+  /** Abandons the active dial if the hedged second connection was established first. */
   #outrun(link: Link): void {
     const current = this.#current;
     if (link !== this.#warm || current === undefined || current.isConnected) return;
@@ -410,7 +474,10 @@ export class Links {
     this.#keepWarm();
   }
 
-  /** Undefined while there is no connection in use, or one beside it. */
+  /**
+   * Returns when to dial a standby, or undefined if there is no active connection or a standby
+   * already exists.
+   */
   #vacancy(): Vacancy | undefined {
     const current = this.#current;
     if (this.#warm !== undefined || current === undefined) return undefined;
@@ -421,7 +488,10 @@ export class Links {
     return { current, dueMs, canWait: false };
   }
 
-  /** A connection that can wait is left to the alarm, which tells whether this process has time for it. */
+  /**
+   * Dials or schedules the standby connection. A deferrable dial always goes through the timer,
+   * whose lag shows whether the process is overloaded.
+   */
   #keepWarm(): void {
     const vacancy = this.#vacancy();
     if (vacancy === undefined) return;
@@ -431,8 +501,9 @@ export class Links {
   }
 
   /**
-   * A process whose timers ring late has too much to do. A spare connection can wait, and touches cannot: where thousands of
-   * clients share a process, their spare connections took the time that they needed to keep their sessions.
+   * Dials the standby when it is due, unless the timer fired late, which means that the process is
+   * overloaded. Standby connections can wait but session heartbeats cannot: with thousands of
+   * clients in one process, standby dials would otherwise starve the heartbeats.
    */
   #onAlarm(lateMs: number): void {
     const vacancy = this.#vacancy();
@@ -450,7 +521,8 @@ export class Links {
 
   #dialBeside(current: Link, nowMs: number): void {
     this.#putOffs = 0;
-    // Only now: when a member dies, all of its clients take another connection into use at once.
+    // Fetch the member list only now, not at failover: when a member dies, all of its clients fail
+    // over at the same moment.
     if (current.heardAtMs !== undefined) this.#askMembers(current);
     const choice = this.#options.endpoints.chooseBeside(current.channel.endpoint, nowMs);
     if (choice?.waitMs === 0) this.#warm = this.#dial(choice.endpoint);
@@ -464,7 +536,7 @@ export class Links {
     this.#learnedAtMs = nowMs;
     channel.ask(services.Cluster.Members, {}, { timeoutMs: STATUS_TIMEOUT_MS }).then(
       ({ members }) => this.learn(addressesOf(members)),
-      // Asked again at the next connection; the endpoints known so far serve until then.
+      // On failure, retry on the next connection and keep using the known endpoints until then.
       () => {
         this.#learnedAtMs = Number.NEGATIVE_INFINITY;
       },
@@ -472,8 +544,9 @@ export class Links {
   }
 
   /**
-   * Adds the addresses of the members to the endpoints. During the first contact they are only kept: otherwise it could ask two members of
-   * one cluster, and miss the endpoint of another.
+   * Adds the members' addresses to the endpoint list. During the cluster check they are only
+   * stored, because the check could otherwise query two members of one cluster and miss an endpoint
+   * of another.
    */
   learn(addresses: readonly string[]): void {
     const { endpoints, learnMembers, time } = this.#options;
@@ -485,7 +558,7 @@ export class Links {
     const nowMs = time.nowMs();
     this.#learnedAtMs = nowMs;
     endpoints.learn(addresses);
-    // All clients of a member hear at once that there is another one.
+    // Add jitter, because all clients of a member are notified of a new member at the same time.
     if (this.#refillDueMs <= nowMs) this.#refillLater(nowMs);
     this.#keepWarm();
   }
@@ -495,20 +568,25 @@ function addressesOf(members: readonly MemberInfo[]): readonly string[] {
   return members.map(({ address }) => address).filter(Boolean);
 }
 
-/** How many clients a member has is not waited for any longer: in calm times even one on another continent answers by then. */
+/**
+ * Timeout for fetching a member's client count. Under normal load, even a member on another
+ * continent responds within it.
+ */
 const COUNT_TIMEOUT_MS = 250;
-/** So few more are no crowd. */
+/** A difference of fewer clients than this does not justify moving. */
 const FEW = 4;
-/** What is drawn is a part of one, this fine. */
+/** Resolution of the random fraction that decides whether a client moves. */
 const DRAWS = 1_000_000;
 
 /**
- * Whether to use the spare connection instead, because its member has far fewer clients. A restarted member has none at first:
- * if it stayed so, too many would have to move at once when one of the others fails. `there`: clients of the other member. Of all that ask, as many say yes as make it even. A member that is slow to answer has
- * enough to do: moving would add to it.
+ * Returns true if this client should move to the standby member because it has far fewer clients. A
+ * restarted member starts with none; without rebalancing, too many clients would move at once when
+ * another member fails. The decision is randomized so that just enough clients move to even out the
+ * load. If the active member responds slowly, the client stays, because moving would add load.
  */
 export async function isCrowded(current: Channel, there: number, random: Random): Promise<boolean> {
-  // At most half may ever move: the others need not ask, and thousands may come to this within seconds.
+  // At most half of the clients ever need to move. The rest skip the RPC, since thousands may get
+  // here within seconds.
   const draw = random.below(DRAWS) / DRAWS;
   if (draw < 1 / 2) return false;
   const terms = { timeoutMs: COUNT_TIMEOUT_MS };
@@ -517,20 +595,23 @@ export async function isCrowded(current: Channel, there: number, random: Random)
   return here >= 2 * there + FEW && draw >= (here + there) / (2 * here);
 }
 
-/** What one more handshake costs the others, about. */
+/** Approximate delay that each concurrent handshake adds to the others. */
 const PER_DIAL_MS = 10;
-/** However many there are, a member that has not answered by then does not. */
+/** Upper bound on the extra connect time, regardless of the number of concurrent dials. */
 const ALLOWANCE_MS_MAX = 30_000;
 
 /**
- * How many connections this process is making. They share its processor: a thousand clients that lose
- * their member at once must not each take the others' handshakes for a member that hangs, or none of them
- * would ever finish one.
+ * Counts the connection attempts in progress in this process, to extend connect timeouts
+ * accordingly. Handshakes share the CPU: if a thousand clients lose their member at once and
+ * mistake each other's load for a hung member, none of them ever finishes a handshake.
  */
 export class Dials {
   #underWay = 0;
 
-  /** Returns what to call, any number of times, when it is made, failed or given up. */
+  /**
+   * Records the start of a dial. Returns an idempotent function to call when the dial succeeds,
+   * fails or is abandoned.
+   */
   began(): () => void {
     let isOver = false;
     this.#underWay++;
@@ -540,11 +621,11 @@ export class Dials {
     };
   }
 
-  /** What the others that are being made may cost one of them. */
+  /** Extra time to allow for a dial because of the other dials in progress. */
   get allowanceMs(): number {
     return Math.min(ALLOWANCE_MS_MAX, Math.max(0, this.#underWay - 1) * PER_DIAL_MS);
   }
 }
 
-/** Of this process. */
+/** The dial counter shared by all clients in this process. */
 export const processDials = new Dials();

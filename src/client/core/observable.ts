@@ -1,6 +1,7 @@
 /**
- * How callers hear of what changes: values with iterators over their changes, and listeners. A reader that lags is given the latest
- * value in place of what it missed; nothing is kept for it. Closing ends every iterator.
+ * Observable values and async iterator helpers. A consumer that falls behind gets the latest value
+ * instead of each missed one, so nothing is buffered. Closing an observable ends all of its
+ * iterators.
  */
 import { ownTimers } from '../../lib/time/system-clock.js';
 import { kept } from './context.js';
@@ -25,7 +26,10 @@ export class StateCell<T> {
     this.#wakeAll();
   }
 
-  /** `last` is still shown to every iterator. */
+  /**
+   * Sets the final value and closes the observable. Every iterator still yields that value before
+   * it ends.
+   */
   close(last: T): void {
     if (this.#isClosed) return;
     this.#value = last;
@@ -33,24 +37,35 @@ export class StateCell<T> {
     this.#wakeAll();
   }
 
-  /** Calls at every change until disposed; the listener must not throw. */
+  /**
+   * Calls the listener on every change until the result is disposed. The listener must not throw.
+   */
   listen(listener: () => void): Disposable {
     this.#watchers.add(listener);
     return { [Symbol.dispose]: () => void this.#watchers.delete(listener) };
   }
 
-  /** Resolves with the first value, present or later, that fits; undefined when closed before. */
+  /**
+   * Resolves with the first current or future value that matches the predicate, or with undefined
+   * if closed or aborted first.
+   */
   async until(fits: (value: T) => boolean, signal?: AbortSignal): Promise<T | undefined> {
     for await (const value of this.values(signal)) if (fits(value)) return value;
     return undefined;
   }
 
-  /** For callers: the value now, then every change. Ends when closed, aborted or returned. */
+  /**
+   * Returns a public iterator over the current value and every change. It ends on close, abort or
+   * `return()`.
+   */
   reader(signal?: AbortSignal): AsyncIterableIterator<T, undefined> {
     return reader((over) => this.values(over), signal);
   }
 
-  /** The value now, then every change. Ends when closed or aborted. */
+  /**
+   * Yields the current value, followed by every change. Ends when the observable is closed or the
+   * signal aborts.
+   */
   async *values(signal?: AbortSignal): AsyncGenerator<T, void, undefined> {
     const bell = new Bell();
     const ring = () => bell.ring();
@@ -76,7 +91,10 @@ export class StateCell<T> {
   }
 }
 
-/** A ring wakes everyone who waits; with nobody waiting it is kept for the next. */
+/**
+ * A wake-up signal. `notify` wakes all waiters; if there are none, the next `wait` returns
+ * immediately.
+ */
 export class Bell {
   #wasRung = false;
   #waiting: (() => void)[] = [];
@@ -98,7 +116,11 @@ export class Bell {
   }
 }
 
-/** Like a listener of an EventTarget: an exception is reported as uncaught, and the others go on. It runs in its own context. */
+/**
+ * Wraps an application listener to behave like an EventTarget listener: an exception is rethrown as
+ * uncaught, and other listeners still run. The listener runs in the async context in which it was
+ * wrapped.
+ */
 export function heard<T>(listener: (value: T) => void): (value: T) => void {
   return kept((value) => {
     try {
@@ -111,13 +133,13 @@ export function heard<T>(listener: (value: T) => void): (value: T) => void {
   });
 }
 
-/** Of an iterator that has ended. */
+/** The result returned by a finished iterator. */
 export const OVER = { done: true, value: undefined } as const;
 
 /**
- * An async iterator that ends whenever it is told to: by its signal, or by `return()` even while a
- * `next()` waits, which a generator alone would let wait for ever. Nothing is held before the first
- * `next()`, and nothing after the end. `read` yields until its signal aborts, and soon after.
+ * Creates an async iterator that ends promptly on abort or `return()`, even during a pending
+ * `next()`, where a plain generator would wait forever. It holds no resources before the first
+ * `next()` or after it ends. `read` must stop yielding soon after its signal aborts.
  */
 export function reader<T>(
   read: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
@@ -150,7 +172,7 @@ export function reader<T>(
         const result = await generator.next();
         if (result.done !== true && !isOver) return result;
       } catch (error) {
-        // An end that was asked for is no failure.
+        // Ignore errors that are caused by a requested abort or `return()`.
         if (!isOver && !over.signal.aborted) {
           end();
           throw error;

@@ -1,7 +1,9 @@
 /**
- * One call on a session stream: what it sends, how its answer is read, and who waits for it. Messages are built once and sent as
- * they stand. The caller may leave early (deadline, abort); a change that already has a seq is then resolved without it, because a
- * seq is never dropped. And why a call came to nothing, in words that name the cause, and what a refusal means for its connection.
+ * Operations on a session stream: the request message, the response parser and the waiting caller.
+ * Messages are built once and resent unchanged. A caller may give up early (deadline or abort), but
+ * a write that already has a sequence number is still resolved, because sequence numbers must have
+ * no gaps. This file also has the client's error constructors and its classification of error
+ * responses.
  */
 import type { OperationResponse, StreamOperation } from '../../gen/index.js';
 import * as wire from '../../gen/index.js';
@@ -26,22 +28,31 @@ export type OperationBody = Outgoing<
   Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'operation'>
 >;
 
-/** Encoded as it stands; id and seq are filled in when it is sent. */
+/** The wire message of an operation. `id` and `seq` are filled in when it is sent. */
 export type OperationMessage = { id: number; seq: number; timeoutMs: number } & OperationBody;
 
 export interface OperationPlan<T> {
   readonly message: OperationMessage;
-  /** A change of a session: it has a seq, and is applied once however often it is sent. */
+  /**
+   * True for a session write, which has a sequence number and is applied exactly once even if it is
+   * resent.
+   */
   readonly isWrite: boolean;
-  /** A change outside any session: sent again, it may find that it was applied before. */
+  /**
+   * True for a write outside any session. It is not deduplicated, so a retry may find that it was
+   * already applied.
+   */
   readonly isAct?: boolean | undefined;
-  /** About what it takes on the wire. */
+  /** Approximate size of the encoded message. */
   readonly bytes: number;
-  /** Throws a RollcallError when the answer is not of the expected kind. */
+  /** Parses the response. Throws a RollcallError if it is not of the expected kind. */
   readonly read: (response: OperationResponse) => T;
 }
 
-/** What ends at a deadline. The list that it is in owns its links; undefined outside. */
+/**
+ * An item with a deadline, stored in an intrusive linked list. The list owns the link fields, which
+ * are undefined while the item is not in a list.
+ */
 export interface Timed {
   readonly timeoutMs: number;
   dueMs: number;
@@ -62,22 +73,25 @@ export class Operation<T = unknown> implements Timed {
   readonly bytes: number;
   readonly timeoutMs: number;
   readonly read: (response: OperationResponse) => T;
-  /** Position among the operations of its connection. */
+  /** Position of the operation in its connection's call order. */
   order = 0;
-  /** Nothing more is to be sent or awaited for it. */
+  /** True once the operation needs no further sending or response. */
   isDone = false;
-  /** Handed to the stream that is open now. */
+  /** True if the operation was sent on the current stream. */
   isSent = false;
-  /** Handed to any stream: it may have been applied. */
+  /** True if the operation was ever sent on any stream, so it may have been applied. */
   wasSent = false;
-  /** When it was last, and among how many that were under way. */
+  /**
+   * Time at which the operation was last sent. `inFlightAtSend` is the number of operations in
+   * flight at that time.
+   */
   sentAtMs = 0;
   amongCount = 1;
-  /** It went on a stream that ended before its answer. */
+  /** True if the operation was sent on a stream that ended before the response arrived. */
   wasLost = false;
-  /** How often a member turned it away. */
+  /** Number of times that a member rejected the operation with a retryable error. */
   refusals = 0;
-  /** How often a stream broke while nothing else was open on it. */
+  /** Number of times that a stream broke while this was the only operation in flight. */
   strikes = 0;
   dueMs = 0;
   list: DueList | undefined;
@@ -96,7 +110,7 @@ export class Operation<T = unknown> implements Timed {
     this.timeoutMs = timeoutMs;
   }
 
-  /** To be called once. */
+  /** Creates the promise for the operation's result. Must be called only once. */
   promise(): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
@@ -104,12 +118,12 @@ export class Operation<T = unknown> implements Timed {
     });
   }
 
-  /** The caller waits. */
+  /** True while the caller is still waiting for the result. */
   get isAwaited(): boolean {
     return this.#resolve !== undefined;
   }
 
-  /** Called once the caller waits no more. */
+  /** Sets a callback to run when the caller's promise settles. */
   whenOver(run: () => void): void {
     this.#onOver = run;
   }
@@ -134,12 +148,12 @@ export class Operation<T = unknown> implements Timed {
     reject?.(error);
   }
 
-  /** What a failure now says about its effect. */
+  /** The outcome to report if the operation fails now: `unknown` if it may have been applied. */
   get outcome(): 'not-applied' | 'unknown' {
     return (this.isWrite || this.isAct) && this.wasSent ? 'unknown' : 'not-applied';
   }
 
-  /** Nobody waits for it, and it is not to be applied any more: its seq is used up by nothing. */
+  /** Turns an abandoned write into a no-op that only consumes its sequence number. */
   becomeSkip(): void {
     this.message = { id: 0, seq: this.message.seq, timeoutMs: 0, skip: true };
     this.strikes = 0;
@@ -153,14 +167,17 @@ export class Operation<T = unknown> implements Timed {
   }
 }
 
-/** `answer`: of the response, what was asked for. */
+/** Returns `payload`, the expected field of the response. Throws PROTOCOL if it is missing. */
 export function answered<T>({ result }: OperationResponse, answer: T | undefined): T {
   if (answer !== undefined) return answer;
   const text = `unexpected answer ${result ?? 'without a result'}`;
   throw new RollcallError('PROTOCOL', text, { outcome: 'unknown' });
 }
 
-/** For `catch`: undefined when it failed for one of these reasons. */
+/**
+ * Returns a `catch` handler that turns errors with the given codes into undefined and rethrows all
+ * others.
+ */
 export function unless(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
   return (error) => {
     if (!isRollcallError(error) || !codes.includes(error.code)) throw error;
@@ -168,7 +185,7 @@ export function unless(...codes: readonly ErrorCode[]): (error: unknown) => unde
 }
 
 /**
- * Messages of the API to the types that callers see. Bytes that are handed out are copies: a view
+ * Converts a protobuf node to the public type. The data is copied, because a view into the buffer
  * would keep the whole received frame in memory.
  */
 export function nodeOf(message: wire.Node, override?: wire.Override): TreeNode {
@@ -189,11 +206,12 @@ export function changesOf(events: wire.Events): api.TreeChange[] {
 }
 
 /**
- * The option `root`: a path in front of all paths of a client's calls on the tree, as ZooKeeper's chroot. What comes back
- * is shown without it. Pure. A path that is none goes as it stands, so that the cluster refuses it.
+ * Implements the `root` option: a prefix for all node paths of a client, like ZooKeeper's chroot.
+ * Returned paths have the prefix removed. An invalid path is passed through unchanged, so that the
+ * cluster rejects it.
  */
 export class Root {
-  /** Empty: none. */
+  /** The path prefix, or empty if there is none. */
   readonly #root: string;
 
   constructor(root = '') {
@@ -204,13 +222,13 @@ export class Root {
     return this.#root === '';
   }
 
-  /** Where it is in the cluster. */
+  /** Converts a client path to the full path in the cluster. */
   full(path: string): string {
     if (this.#root === '' || typeof path !== 'string' || !path.startsWith(ROOT)) return path;
     return path === ROOT ? this.#root : this.#root + path;
   }
 
-  /** As its callers know it. */
+  /** Converts a full path in the cluster to the path that the client sees. */
   shown(path: string): string {
     if (this.#root === '' || !isWithin(path, this.#root)) return path;
     return path === this.#root ? ROOT : path.slice(this.#root.length);
@@ -223,28 +241,34 @@ export class Root {
 
 export const NO_ROOT = new Root();
 
-/** What a message holds besides its text and data. */
+/** Estimated per-message overhead in addition to its strings and data. */
 const ENVELOPE_BYTES = 32;
 
-/** Highest revision that any answer of this client has shown: the floor of its session reads. */
+/**
+ * The highest revision that this client has seen in any response, which is the minimum revision of
+ * its session reads.
+ */
 export interface Seen {
   revision: number;
-  /** The history that it belongs to; empty until a member has named it. */
+  /** The cluster epoch of `revision`. Empty until a member has reported one. */
   readonly history: string;
 }
 
-/** Once for every call: looked up once. */
+/** The StreamOperation validator. It is cached because every call uses it. */
 let operationProblem: ((body: OperationBody) => string | undefined) | undefined;
 
 interface PlanParts<T> extends Omit<OperationPlan<T>, 'message'> {
   readonly body: OperationBody;
-  /** The commonest are looked at by hand: it costs a tenth of looking at any message. */
+  /**
+   * True if the body was already validated. The most common operations are checked by hand, which
+   * costs a tenth of the generic validation.
+   */
   readonly isSound?: boolean;
 }
 
 /**
- * What each call on the tree sends, and how its answer is read. Messages are built once and sent as
- * they stand; the rest of the client never looks inside.
+ * Validates a request and builds its operation plan: the message to send and the response parser.
+ * The message is built once, and the rest of the client treats it as opaque.
  */
 export function plan<T>(parts: PlanParts<T>): OperationPlan<T> {
   const { body, isWrite, isAct, bytes, read } = parts;
@@ -261,12 +285,15 @@ export function plan<T>(parts: PlanParts<T>): OperationPlan<T> {
 }
 
 export interface ReadTerms {
-  /** 0 linearizable, 1 session. */
+  /** Wire value of the consistency level: 0 for linearizable, 1 for session. */
   readonly consistency: number;
   readonly minRevision: number;
 }
 
-/** Session reads never go back behind what this client has seen. */
+/**
+ * Returns the consistency fields of a read request. Session reads never return data older than what
+ * this client has seen.
+ */
 export function readTerms(
   { consistency = 'linearizable' }: api.CallOptions,
   seen: Seen,
@@ -284,7 +311,10 @@ export function planGet(path: string, terms: ReadTerms): OperationPlan<TreeNode 
   return plan({ body, isWrite: false, bytes: lengthOf(path), read: readGet, isSound });
 }
 
-/** What any living member answers at once, whatever roles the asker has: which services stand behind the last name. */
+/**
+ * Liveness probe that any member serves immediately, regardless of the client's roles. It lists the
+ * services after the highest possible name.
+ */
 export const PROBE = {
   services: { consistency: 1, minRevision: 0, limit: 1, after: '\u{10ffff}' },
 };
@@ -297,7 +327,9 @@ export function isText(path: unknown): boolean {
   return typeof path === 'string' && path.isWellFormed();
 }
 
-/** Of a path; what is none is refused with the rest of its request. */
+/**
+ * Returns the length of a string, or 0 for a non-string, which request validation rejects later.
+ */
 export function lengthOf(text: string): number {
   return typeof text === 'string' ? text.length : 0;
 }
@@ -307,12 +339,14 @@ function readGet(response: OperationResponse): TreeNode | undefined {
   return node && nodeOf(node);
 }
 
-/** `cause`: what went wrong last on the way to a member. */
+/**
+ * Creates the error for when no member is reachable. `cause` is the most recent connection error.
+ */
 export function unreachable(
   outcome: FailureOutcome,
   cause: RollcallError | undefined,
 ): RollcallError {
-  // One that answers, and does not believe who we are.
+  // The member is reachable but rejected the client's credentials, so report that error instead.
   if (cause?.code === 'UNAUTHENTICATED') return withOutcome(cause, outcome);
   const text =
     cause === undefined
@@ -321,7 +355,10 @@ export function unreachable(
   return new RollcallError('UNAVAILABLE', text, { outcome, cause, reason: cause?.reason });
 }
 
-/** `cutOffBy`: why no member is in reach; then that is the reason, unless it may have been applied. */
+/**
+ * Creates the error for an operation that missed its deadline. If no member is reachable
+ * (`disconnectError`), that is reported as the cause, unless the operation may have been applied.
+ */
 export function tooLate(
   { outcome, timeoutMs }: Operation,
   cutOffBy: RollcallError | undefined,
@@ -330,7 +367,11 @@ export function tooLate(
   return new RollcallError('TIMEOUT', `not answered within ${timeoutMs} ms`, { outcome });
 }
 
-/** Waited for in vain: `what` is missing, or only word of it. `trouble`: on the way there, when there was some. */
+/**
+ * Creates the error for a wait that timed out. `description` says what was missing; if no member is
+ * reachable, the connection error is appended. `lastError` is any error that occurred while
+ * waiting.
+ */
 export function notInTime(
   what: string,
   cutOffBy: RollcallError | undefined,
@@ -373,7 +414,10 @@ export function withOutcome(error: RollcallError, outcome: FailureOutcome): Roll
   });
 }
 
-/** A connection that was in use, or was to be. `why`: what its member does, or does not. */
+/**
+ * Creates the error for a connection that was lost or could not be established. `reason` is a
+ * phrase that follows the endpoint, such as "has no leader".
+ */
 export function lost(endpoint: string, why: string): RollcallError {
   const text = `${endpoint} ${why}`;
   return new RollcallError('UNAVAILABLE', text, { outcome: 'unknown', endpoint });
@@ -384,26 +428,31 @@ export function stranger(endpoint: string): RollcallError {
 }
 
 /**
- * `over`: the session is gone. `moved`: another attachment took it. `again`: send it again, the same
- * seq. `final`: tell the caller.
+ * How the connection handles an error response. `over`: the session has ended. `moved`: another
+ * connection attached to the session. `again`: resend with the same sequence number. `final`:
+ * return the error to the caller.
  */
 type Verdict = 'over' | 'moved' | 'again' | 'final';
 
-/** Where the member, not the request, is at fault: another one may do better. */
+/**
+ * Error codes that indicate a problem with the member rather than the request, so another member
+ * may succeed.
+ */
 const MEMBER_FAULTS: ReadonlySet<string> = new Set(['NO_QUORUM', 'UNAVAILABLE', 'CLOSED']);
 const SESSION_OVER: ReadonlySet<string> = new Set(['SESSION_EXPIRED', 'WRONG_SECRET']);
 const ATTACH_LOST: ReadonlySet<string> = new Set(['MOVED', 'NO_SESSION']);
-/** Besides what is always worth another try. */
+/** Error codes that the connection retries in addition to the generally retryable ones. */
 const TURNED_AWAY: readonly string[] = ['CLOSED', 'SEQ_GAP', 'WINDOW_FULL'];
 
-/** What a failed request means for its connection: pure. */
+/** Classifies an error response to decide how the connection handles it. */
 export function verdictOf(detail: wire.ErrorDetail, isWrite: boolean): Verdict {
   if (SESSION_OVER.has(detail.code)) return 'over';
   if (ATTACH_LOST.has(detail.code)) return 'moved';
   const isPassing = detail.retryable || isRetryable(detail.code as ErrorCode);
   if (isPassing || TURNED_AWAY.includes(detail.code)) return 'again';
   const isUnknown = detail.outcome === wire.FailureOutcome.FAILURE_OUTCOME_UNKNOWN;
-  // RESULT_DROPPED will never be known; anything else that is unknown can be resolved by its seq.
+  // The outcome of RESULT_DROPPED can never be determined. Any other unknown outcome is resolved by
+  // resending the same sequence number.
   return isWrite && isUnknown && detail.code === 'ABORTED' ? 'again' : 'final';
 }
 
@@ -415,13 +464,16 @@ export function wasNotApplied(detail: wire.ErrorDetail): boolean {
   return detail.outcome === wire.FailureOutcome.FAILURE_OUTCOME_NOT_APPLIED;
 }
 
-/** What a watch has shown its reader by this, or will before it answers anything newer. */
+/**
+ * Returns the revision that a watch response delivers to its consumer, or will deliver before any
+ * newer response.
+ */
 export function revisionShown(response: wire.WatchResponse): number {
   const { events, snapshot, bookmark, live } = response;
   return events?.revision ?? snapshot?.revision ?? bookmark ?? live ?? 0;
 }
 
-/** What an answer has seen; 0 when it says nothing. */
+/** Returns the revision of a response, or 0 if it has none. */
 export function revisionOf(response: wire.OperationResponse): number {
   const result =
     response.set ??

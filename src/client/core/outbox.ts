@@ -1,8 +1,11 @@
 /**
- * The open operations of one connection, in the order of their calls: pure. Gives a change its seq when
- * it is first sent, keeps at most a window of seqs unresolved, and sends everything unresolved again, in
- * order, with the same seqs, after a reconnect. A caller leaves at its deadline or when it aborts; a change that has a seq stays
- * behind until it is known what became of it. Invariant: head ≤ cursor; everything before head is done.
+ * Queue of a connection's pending operations, in call order. A write gets its sequence number when
+ * it is first sent, and at most one window of sequence numbers is unresolved at a time. After a
+ * reconnect, all unresolved operations are resent in order with the same numbers. A caller stops
+ * waiting at its deadline or on abort, but a numbered write stays queued until its outcome is
+ * known.
+ *
+ * Invariant: head <= cursor, and every operation before head is done.
  */
 import type * as wire from '../../gen/index.js';
 import { type FailureOutcome, RollcallError } from '../../model/errors.js';
@@ -18,19 +21,25 @@ import {
   withOutcome,
 } from './operation.js';
 
-/** Well below what a member takes in one message. */
+/** Maximum frame size, well below a member's message size limit. */
 export const FRAME_BYTES_MAX = 512 * 1024;
 export const FRAME_OPERATIONS_MAX = 1024;
-/** Requests open at the member; it takes 20 000. */
+/** Maximum number of in-flight requests. A member accepts 20,000. */
 const OPEN_OPERATIONS_MAX = 8192;
-/** Calls waiting in the client: past it OVERLOADED. */
+/** Maximum number of calls queued in the client. Further calls fail with OVERLOADED. */
 const QUEUE_OPERATIONS_MAX = 100_000;
 const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
-/** A stream that breaks this often with one and the same operation on it broke because of it. */
+/**
+ * If a stream breaks this many times with the same single operation in flight, that operation is
+ * considered the cause.
+ */
 const STRIKES_MAX = 3;
-/** A member gives a read up so long after its caller has: by then nobody sends it again. */
+/**
+ * Extra time by which a read's server-side timeout exceeds the caller's, so that the caller gives
+ * up first and the read is not resent.
+ */
 const GIVEN_UP_MS = 1_000;
-/** Done operations are forgotten in pieces of this many. */
+/** Completed operations are removed from the array in batches of this size. */
 const COMPACT_AT = 4096;
 
 export class Outbox {
@@ -40,26 +49,34 @@ export class Outbox {
   #orders = 0;
   #ids = 0;
   #nextSeq = 1;
-  /** The client has the results of all seqs below this one. */
+  /** The client has received the results of all writes with a lower sequence number. */
   ackedSeq = 1;
   #waitingBytes = 0;
   #lastWriteSent = 0;
-  /** Done since the last sweep while something before was not. */
+  /** Number of operations that completed out of order, behind the head, since the last sweep. */
   #doneBehind = 0;
-  /** So many answers are awaited one by one. */
+  /**
+   * Number of operations that must still be sent one at a time, to isolate a request that breaks
+   * the stream.
+   */
   #singly = 0;
-  /** Sent on the present stream and not answered, whether anybody waits for it or not. */
+  /**
+   * Operations sent on the current stream that have no response yet, by ID. Includes those whose
+   * caller has given up.
+   */
   readonly #open = new Map<number, Operation>();
-  /** Of the present stream, since calls began to follow each other. */
+  /**
+   * Adaptive concurrency limiter. It is reset when the stream changes or the queue becomes empty.
+   */
   #pace = new Pace();
   readonly #deadlines = new Deadlines<Operation>();
 
-  /** Sent on the present stream and not answered. */
+  /** Number of operations sent on the current stream that have no response yet. */
   get openCount(): number {
     return this.#open.size;
   }
 
-  /** Changes that were sent and are not answered. */
+  /** Number of writes that were sent and are still unresolved. */
   get changesSent(): number {
     return this.#unfinished().filter(({ message }) => message.seq > 0).length;
   }
@@ -78,17 +95,20 @@ export class Outbox {
     return this.#cursor < this.#operations.length;
   }
 
-  /** What would go next needs a session. */
+  /** True if the next operation to send is a write, which needs a session. */
   get nextIsWrite(): boolean {
     return this.hasUnsent && this.#operations[this.#cursor]!.isWrite;
   }
 
-  /** Ids for requests that are not kept here. */
+  /**
+   * Allocates a request ID for a message that is not queued here, such as a watch or session
+   * handshake.
+   */
   takeId(): number {
     return ++this.#ids;
   }
 
-  /** Returns when it is due. */
+  /** Queues an operation and returns its deadline. */
   add(operation: Operation, nowMs: number, signal?: AbortSignal | undefined): number {
     this.push(operation);
     if (signal !== undefined) {
@@ -104,14 +124,17 @@ export class Outbox {
     this.#operations.push(operation);
   }
 
-  /** A frame taken now would not be empty. */
+  /** Returns true if `takeFrame` would return at least one message. */
   hasNext(canWrite: boolean): boolean {
     if (!this.#hasRoom) return false;
     const operation = this.#operations[this.#cursor]!;
     return !operation.isWrite || (canWrite && this.#hasSeqFor(operation));
   }
 
-  /** The next frame's worth; empty when there is nothing, or nothing may go now. `canWrite`: a session is attached. */
+  /**
+   * Takes the messages for the next frame. Returns none if nothing is queued or may be sent now.
+   * `canWrite` is true if a session is attached.
+   */
   takeFrame(terms: { nowMs: number; canWrite: boolean }): OperationMessage[] {
     const messages: OperationMessage[] = [];
     let bytes = 0;
@@ -127,7 +150,10 @@ export class Outbox {
     return messages;
   }
 
-  /** The operation that an answer belongs to; answers to earlier sendings find nothing. */
+  /**
+   * Returns the in-flight operation that a response belongs to, or undefined if the response is to
+   * an earlier attempt.
+   */
   answered(id: number, nowMs: number): Operation | undefined {
     const operation = this.#open.get(id);
     if (operation === undefined) return undefined;
@@ -138,8 +164,8 @@ export class Outbox {
   }
 
   /**
-   * The stream breaks because of something on it. What is open goes one by one from now on, until the
-   * operation is found that breaks it each time: that one is returned.
+   * Records that a message broke the stream. In-flight operations are then resent one at a time to
+   * isolate the cause. Returns an operation once it has repeatedly broken the stream on its own.
    */
   suspect(): Operation | undefined {
     const goingAgain = [...this.#open.values()].filter(isOpen);
@@ -159,14 +185,14 @@ export class Outbox {
     }
   }
 
-  /** From this operation on, everything unresolved goes again. */
+  /** Schedules this operation and all later unresolved ones to be resent. */
   rewindTo(operation: Operation): void {
     const position = this.#positionOf(operation);
     for (let i = position; i < this.#cursor; i++) this.#recall(this.#operations[i]!);
     this.#cursor = Math.min(this.#cursor, position);
   }
 
-  /** A new stream: everything unresolved goes again. */
+  /** Schedules all unresolved operations to be resent on a new stream. */
   rewind(): void {
     for (let i = this.#head; i < this.#cursor; i++) this.#recall(this.#operations[i]!);
     this.#open.clear();
@@ -175,12 +201,18 @@ export class Outbox {
     this.#lastWriteSent = 0;
   }
 
-  /** It may go again where it stood: a read only while no change that was called later has gone. */
+  /**
+   * Returns true if the operation can be resent in its original position. A read can only if no
+   * later write has been sent.
+   */
   keepsPlace(operation: Operation): boolean {
     return operation.isWrite || this.#lastWriteSent <= operation.order;
   }
 
-  /** Every unresolved change that has a seq; they belong to a session that is over. */
+  /**
+   * Removes and returns all unresolved writes that have a sequence number, and resets the
+   * numbering. Called when their session has ended.
+   */
   takeNumbered(): Operation[] {
     const numbered = this.#unfinished().filter(({ message }) => message.seq > 0);
     for (const operation of numbered) {
@@ -194,7 +226,7 @@ export class Outbox {
     return numbered;
   }
 
-  // ---- Their callers ----
+  // ---- Deadlines and completion ----
 
   nextDueMs(): number {
     return this.#deadlines.nextDueMs();
@@ -206,7 +238,10 @@ export class Outbox {
     }
   }
 
-  /** Calls that would go next and be answered too late, while others behind them still have time: in their place those are not. */
+  /**
+   * Load shedding: fails the next queued calls if they would miss their deadline anyway, so that
+   * later calls that still have time can succeed.
+   */
   giveUpLate(nowMs: number, errorOf: (operation: Operation) => RollcallError): void {
     const isLate = (operation: Operation): boolean =>
       this.#pace.isTooLate(operation, nowMs, this.#open.size);
@@ -218,7 +253,10 @@ export class Outbox {
     }
   }
 
-  /** Its caller waits no more. */
+  /**
+   * Fails the caller's promise. A write that already has a sequence number stays queued until it is
+   * resolved.
+   */
   giveUp(operation: Operation, error: RollcallError): void {
     this.#deadlines.remove(operation);
     operation.fail(error);
@@ -236,7 +274,10 @@ export class Outbox {
     this.finish(operation);
   }
 
-  /** What an earlier sending may have done is not undone by the refusal of a later one. */
+  /**
+   * Fails an operation. If an earlier attempt of a sessionless write was lost, the outcome is
+   * `unknown`, because that attempt may have been applied.
+   */
   fail(operation: Operation, error: RollcallError): void {
     this.#deadlines.remove(operation);
     const isUnknown = operation.isAct && operation.wasLost;
@@ -244,7 +285,7 @@ export class Outbox {
     this.finish(operation);
   }
 
-  /** It was turned away, and with it everything after it. */
+  /** Resends a rejected operation and all later ones, which the member has rejected too. */
   sendAgain(operation: Operation, wasNotApplied: boolean): void {
     if (!operation.isAwaited && !operation.isWrite) return this.finish(operation);
     if (!operation.isAwaited && wasNotApplied) operation.becomeSkip();
@@ -252,7 +293,10 @@ export class Outbox {
     this.rewindTo(operation);
   }
 
-  /** Not to be sent again. False: its seq cannot even be skipped. */
+  /**
+   * Fails an operation and ensures that it is never resent. Returns false if even the no-op that
+   * skips its sequence number cannot be sent.
+   */
   condemn(operation: Operation, error: RollcallError): boolean {
     this.giveUp(operation, error);
     if (operation.isDone) return true;
@@ -261,19 +305,25 @@ export class Outbox {
     return true;
   }
 
-  /** Changes that wait for a session that may not be opened. */
+  /** Fails all pending writes. Called when the session that they need cannot be opened. */
   refuseChanges(error: RollcallError): void {
     for (const operation of this.#unfinished()) if (operation.isWrite) this.fail(operation, error);
   }
 
-  /** Changes that name revisions of a history that is left: there they may fit by accident. */
+  /**
+   * Fails unnumbered writes that refer to revisions of the previous cluster epoch, because those
+   * could match by accident in the new one.
+   */
   refuseOutdated(error: RollcallError): void {
     for (const operation of this.#unfinished())
       if (operation.message.seq === 0 && namesRevision(operation.message))
         this.fail(operation, withOutcome(error, operation.outcome));
   }
 
-  /** Changes that were numbered in a session that is over can no longer be resolved. */
+  /**
+   * Fails all writes that were numbered in the lost session, because their outcome can no longer be
+   * determined.
+   */
   sessionLost(error: RollcallError): void {
     const over = new RollcallError('SESSION_EXPIRED', plainText(error), { cause: error });
     this.#failAll(this.takeNumbered(), over);
@@ -298,13 +348,13 @@ export class Outbox {
     }
   }
 
-  // ---- The list ----
+  // ---- Queue maintenance ----
 
   #unfinished(): Operation[] {
     return this.#operations.slice(this.#head).filter(isOpen);
   }
 
-  /** For what goes next. */
+  /** True if there is an unsent operation and the concurrency limits allow sending it. */
   get #hasRoom(): boolean {
     const openMax = this.#singly > 0 ? 1 : OPEN_OPERATIONS_MAX;
     const { size } = this.#open;
@@ -375,8 +425,9 @@ export class Outbox {
   }
 
   /**
-   * The first may be stuck for long: what ended behind it is forgotten all the same, but for the
-   * numbered ones, which move the acknowledged seq when their turn comes; a window holds few of them.
+   * Removes completed operations behind a head that may be stuck for a long time. Numbered writes
+   * are kept, because they advance `ackedSeq` when the head reaches them; the window limits their
+   * number.
    */
   #sweep(): void {
     this.#doneBehind = 0;
@@ -388,7 +439,7 @@ export class Outbox {
     this.#cursor = sent.length;
   }
 
-  /** Orders rise along the list, so it is found by halving. */
+  /** Finds an operation's index by binary search. The array is sorted by `order`. */
   #positionOf(operation: Operation): number {
     let low = this.#head;
     let high = this.#operations.length;
@@ -402,8 +453,9 @@ export class Outbox {
 }
 
 /**
- * Longer than the caller waits, who leaves by a clock of his own. What a member gives up goes again, and everything behind
- * it, whose answers are void then: once answers took as long as calls may, no caller would get one any more.
+ * Returns the server-side timeout, which is longer than the caller's own deadline. If the member
+ * timed a request out, it and all later requests would be resent and their responses discarded.
+ * Under high latency, no caller would then get a response at all.
  */
 function memberTimeoutMs({ isWrite, dueMs }: Operation, nowMs: number): number {
   if (isWrite) return REQUEST_TIMEOUT_MS_MAX;
@@ -428,7 +480,10 @@ function namesRevision({ updateInstance, deregister, transact }: OperationMessag
 
 type ErrorFor = (outcome: FailureOutcome) => RollcallError;
 
-/** Thousands of calls may fail for one reason: they share its error. */
+/**
+ * Memoizes an error factory by outcome, so that thousands of calls that fail for the same reason
+ * share one error.
+ */
 function oncePerOutcome(errorFor: ErrorFor): ErrorFor {
   const made = new Map<FailureOutcome, RollcallError>();
   return (outcome) => {
@@ -439,14 +494,14 @@ function oncePerOutcome(errorFor: ErrorFor): ErrorFor {
 }
 
 /**
- * Who gives up when, without a timer per call: calls with the same timeout end in the order in which
- * they began, so each timeout keeps a linked list, and adding or removing costs a few assignments.
- * Pure. Invariant: within a list, due times never fall from front to back.
+ * Tracks deadlines without a timer per call. Calls with the same timeout expire in the order in
+ * which they started, so each timeout value has a linked list with O(1) insertion and removal.
+ * Invariant: each list is sorted by deadline.
  */
 export class Deadlines<T extends Timed> {
   readonly #lists = new Map<number, DueList>();
 
-  /** Returns when it is due. `nowMs` never falls from call to call. */
+  /** Adds an item and returns its deadline. `nowMs` must not decrease between calls. */
   add(item: T, nowMs: number): number {
     const list = this.#listOf(item.timeoutMs);
     item.dueMs = nowMs + item.timeoutMs;
@@ -459,7 +514,7 @@ export class Deadlines<T extends Timed> {
     return item.dueMs;
   }
 
-  /** Nothing happens when it is in no list. */
+  /** Removes an item. Does nothing if it is not in a list. */
   remove(item: T): void {
     const { list, earlier, later } = item;
     if (list === undefined) return;
@@ -472,7 +527,7 @@ export class Deadlines<T extends Timed> {
     item.later = undefined;
   }
 
-  /** Infinity when nothing waits. */
+  /** Returns the earliest deadline, or Infinity if there is none. */
   nextDueMs(): number {
     let next = Number.POSITIVE_INFINITY;
     for (const { first } of this.#lists.values()) {
@@ -504,33 +559,46 @@ export class Deadlines<T extends Timed> {
   }
 }
 
-/** What takes no longer may take as long for other reasons than what is under way. */
+/** Latency up to this value is not attributed to queueing, so it never limits concurrency. */
 const QUICK_MS = 100;
-/** So few calls are not what makes a cluster slow. */
+/** Number of in-flight calls that is always allowed, because so few do not overload a cluster. */
 const FEW = 128;
-/** Of the time that a call has: what is under way may take so much of it. With less, who is far away gets fewer calls through than he could. */
+/**
+ * Fraction of a call's timeout that the expected latency may reach. A lower value would needlessly
+ * limit the throughput of distant clients.
+ */
 const SHARE = 0.5;
-/** Answers vary: of the calls that had just enough time, half would be too late. */
+/**
+ * Safety factor on the expected latency. Latency varies, so half of the calls with just enough time
+ * left would miss their deadline.
+ */
 const MARGIN = 1.2;
 
 /**
- * How much of one connection may be under way. Answers come in the order of the calls, so whoever asks for more than he gets
- * through waits behind himself: once that takes longer than his calls may, none of them is answered in time, for as long as he
- * goes on. So a call goes when it would be answered soon, and one that would be too late by then is given up instead. Pure.
+ * Adaptive concurrency limiter for one connection. Responses arrive in call order, so a client that
+ * sends faster than it is served builds a queue. Once the queueing delay exceeds the timeout, every
+ * call fails. To prevent that, a call is sent only if its expected latency is low enough, and is
+ * dropped if it would miss its deadline.
  */
 class Pace {
-  /** What the latest answers took, and how many calls were under way when the last of theirs went, with it. */
+  /**
+   * The most recently measured latency. `#inFlightAtSample` is the number of calls that were in
+   * flight when the last completed call was sent.
+   */
   #answerMs = 0;
   #amongCount = 1;
   #answeredAtMs = Number.NEGATIVE_INFINITY;
-  /** What one took that was asked for since `#roundAtMs`, and one before that. */
+  /**
+   * Latency of the latest round trip. `#previousRoundMs` is that of the round before, and
+   * `#roundStartMs` is the start of the current round.
+   */
   #roundMs = 0;
   #beforeMs = 0;
   #roundAtMs = 0;
 
   answered({ sentAtMs, amongCount }: Operation, nowMs: number): void {
     this.#amongCount = amongCount;
-    // Of those that come together the first has waited longest.
+    // Of the responses that arrive together, use only the first, which has waited longest.
     if (nowMs === this.#answeredAtMs) return;
     this.#answeredAtMs = nowMs;
     this.#answerMs = nowMs - sentAtMs;
@@ -540,13 +608,18 @@ class Pace {
     this.#roundMs = this.#answerMs;
   }
 
-  /** Whether a call is answered soon that goes while so many are under way. */
+  /**
+   * Returns true if the operation's expected latency is acceptable with this many calls in flight.
+   */
   allows({ timeoutMs }: Operation, openCount: number): boolean {
     if (openCount < FEW) return true;
     return this.#expectedMs(openCount) <= Math.max(QUICK_MS, timeoutMs * SHARE);
   }
 
-  /** It has less time left than its answer would take. One slow round says nothing of the next: a leader may have been replaced. */
+  /**
+   * Returns true if the operation has less time left than its expected latency. A single slow round
+   * trip is ignored, because it may be due to a leader change.
+   */
   isTooLate({ dueMs }: Operation, nowMs: number, openCount: number): boolean {
     return dueMs - nowMs < MARGIN * Math.min(this.#beforeMs, this.#expectedMs(openCount));
   }

@@ -1,11 +1,11 @@
 /**
- * Chance, of two kinds: for jitter and balancing it is good enough and fast; for secrets and for names that
- * nobody else may choose it cannot be guessed.
+ * Sources of randomness: a fast one for jitter and load balancing, and a cryptographically secure
+ * one for secrets and unique names.
  */
 import { randomBytes } from 'node:crypto';
 import type { Random } from '../../lib/environment.js';
 
-/** So many bytes that nobody guesses. */
+/** Returns `count` cryptographically secure random bytes. */
 export type Entropy = (count: number) => Buffer;
 
 export const systemEntropy: Entropy = (count) => randomBytes(count);

@@ -1,10 +1,16 @@
-/** What TLS needs to know of a client: whom it trusts, and its own certificate. Free of gRPC, whose loading takes longer than help. */
+/**
+ * Builds the client's TLS context from its trusted CAs and its own certificate. This file does not
+ * import gRPC, which would slow down CLI help.
+ */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { certificatesIn, pairIn } from '../../security/tls/credentials.js';
 import type { ClientLogger, TlsOptions } from '../types.js';
 
-/** Of what is there now. Throws on files, keys and certificates that are none. */
+/**
+ * Creates a TLS context from the current options and files. Throws if a file, key or certificate is
+ * invalid.
+ */
 export function secureContextOf(tls: TlsOptions): SecureContext {
   return contextOf(textsOf(tls), tls);
 }
@@ -12,8 +18,8 @@ export function secureContextOf(tls: TlsOptions): SecureContext {
 type Texts = Readonly<Record<'ca' | 'certificate' | 'key', string | undefined>>;
 
 /**
- * What is given as the path of a file is read again for each new connection; what cannot be used then is not taken, and the
- * former goes on.
+ * Returns a function that provides the TLS context for each new connection, rereading any PEM
+ * files. If the new files are invalid, it logs a warning and keeps the previous context.
  */
 export function renewedContext(tls: TlsOptions, log: ClientLogger): () => SecureContext {
   let texts = textsOf(tls);
@@ -46,7 +52,10 @@ function textOf(given: string | Uint8Array | undefined): string | undefined {
 const isPath = (given: unknown): given is string =>
   typeof given === 'string' && !given.includes('-----BEGIN');
 
-/** Node takes most faults without a word, and trusts nobody then. */
+/**
+ * Validates the PEM data and creates the TLS context. Node.js silently accepts most invalid input
+ * and then trusts no CA.
+ */
 function contextOf({ ca, certificate, key }: Texts, given: TlsOptions): SecureContext {
   const place = (name: keyof Texts): string => {
     const value = given[name];

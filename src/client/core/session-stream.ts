@@ -1,6 +1,7 @@
 /**
- * The stream of one connection, wherever it leads: opens it on the links' channel, tells a silent member
- * from a quiet one, and says when it is gone. What goes over it is not its concern.
+ * Manages the session stream of one logical connection. It opens the stream on the active channel,
+ * distinguishes a hung member from an idle one, and reports when the stream is lost. It does not
+ * interpret the operations on the stream.
  */
 import type * as wire from '../../gen/index.js';
 import type { StatusResponse } from '../../gen/index.js';
@@ -12,20 +13,31 @@ import type { Channel, ChannelStream } from './channel.js';
 import type { Links } from './member-connections.js';
 import { lost } from './operation.js';
 
-/** Most leaders that are missed are back or replaced by then. */
+/**
+ * Failover timing for a member without a leader. Most lost leaders are back or replaced within the
+ * grace period.
+ */
 const LEADERLESS = { graceMs: 1_000, everyMs: 3_000 };
-/** Somebody waits for an answer. */
+/**
+ * Failover timing for an unresponsive member. There is no grace period, because a caller is
+ * waiting.
+ */
 const SILENT = { graceMs: 0, everyMs: 1_000 };
 
 export interface StreamOwner {
   item(item: wire.StreamItem): void;
   frameDone(): void;
   drained(): void;
-  /** One side could not take what the other sent on it; `left` follows. */
+  /** Called when one side could not process a message from the other. `onDisconnected` follows. */
   garbled(error: RollcallError): void;
-  /** This client may not come in: every member would say so. `left` follows. */
+  /**
+   * Called when the client is rejected as unauthenticated or unauthorized, as it would be by any
+   * member. `onDisconnected` follows.
+   */
   turnedAway(error: RollcallError): void;
-  /** The member was left: nothing that was sent will be answered. */
+  /**
+   * Called when the connection to the member is abandoned. In-flight requests will get no response.
+   */
   left(): void;
 }
 
@@ -35,24 +47,28 @@ export interface StreamTerms {
   readonly random: Random;
 }
 
-/** A session is attached elsewhere by then. */
+/** Time within which a session is expected to have reattached to another member. */
 const MOVED_WITHIN_MS = 5_000;
 
-/** Refused for its token, its certificate or its roles. */
+/** Error codes for a client that is rejected because of its token, certificate or roles. */
 const TURNED_AWAY: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
 
 interface Open {
   readonly channel: Channel;
   readonly stream: ChannelStream;
-  /** How long nothing has come that was awaited, as of the last look. */
+  /**
+   * Accumulated time spent waiting for a response without receiving anything, as of the last check.
+   */
   quietMs: number;
   checkedAtMs: number;
-  /** For which it is meant. */
+  /** The cluster epoch that the stream was opened for. */
   readonly history: string;
   wasConnected: boolean;
   wasHeard: boolean;
   isBlocked: boolean;
-  /** When it said that no leader is confirmed; undefined: it has taken that back. */
+  /**
+   * Time at which the member reported that it has no confirmed leader, or undefined if it has one.
+   */
   leaderlessAtMs: number | undefined;
 }
 
@@ -85,7 +101,7 @@ export class StreamLink {
     return this.#open?.channel.isConnected === false;
   }
 
-  /** A member has spoken on it. */
+  /** True if the member has sent at least one frame on the current stream. */
   get wasHeard(): boolean {
     return this.#open?.wasHeard === true;
   }
@@ -98,7 +114,10 @@ export class StreamLink {
     return this.#open?.channel.endpoint;
   }
 
-  /** 0 when it is open, otherwise how long to wait before trying again. */
+  /**
+   * Opens the stream if necessary. Returns 0 if it is open, otherwise the milliseconds to wait
+   * before retrying.
+   */
   connect(nowMs: number): number {
     if (this.#open !== undefined) return 0;
     const channel = this.#links.current();
@@ -133,17 +152,21 @@ export class StreamLink {
     if (open !== undefined) open.isBlocked = !open.stream.send(frame);
   }
 
-  /** Something was sent that wants an answer, and nothing else was open. What went unanswered before still counts. */
+  /**
+   * Starts measuring silence when a request is sent on an idle stream. Silence accumulated earlier
+   * still counts.
+   */
   beginSilence(nowMs: number): void {
     if (this.#open !== undefined) this.#open.checkedAtMs = nowMs;
   }
 
-  /** Leaves a member that owes an answer and says nothing. */
+  /** Fails over if the member has been unresponsive for too long while a response is pending. */
   checkSilence(nowMs: number, isAwaiting: boolean): void {
     const open = this.#open;
     if (open === undefined) return;
     if (!open.wasConnected && open.channel.isConnected) {
-      // What connecting took is not held against the member: in a rush it takes all of them long.
+      // Do not count connect time against the member, because all connections are slow during a
+      // reconnect storm.
       open.wasConnected = true;
       open.quietMs = 0;
       open.checkedAtMs = nowMs;
@@ -165,7 +188,7 @@ export class StreamLink {
     this.#links.leave(channel, lost(channel.endpoint, 'does not answer any more'));
   }
 
-  /** Leaves a member that has said that it has no leader, if another one has. */
+  /** Fails over from a member that has reported no leader, if the standby member has one. */
   leaveLeaderless(): void {
     const open = this.#open;
     if (open?.leaderlessAtMs === undefined) return;
@@ -179,7 +202,10 @@ export class StreamLink {
     );
   }
 
-  /** It turned a request away as no healthy member would. */
+  /**
+   * Fails over to a healthy standby after the member returned an error that indicates a member
+   * fault.
+   */
   leaveFaulty(error: RollcallError): void {
     const open = this.#open;
     if (open === undefined) return;
@@ -189,7 +215,7 @@ export class StreamLink {
     );
   }
 
-  /** Ends the stream; the connection to the member stays. */
+  /** Closes the stream but keeps the connection to the member. */
   drop(): void {
     this.#open?.stream.close();
     this.#open = undefined;
@@ -225,7 +251,8 @@ export class StreamLink {
     const { channel, history } = open;
     if (open === this.#open) {
       if (error.code === 'PROTOCOL') this.#owner.garbled(error);
-      // Who was let in before comes again: his token has ended, and he may have a newer one by now.
+      // A client that was authenticated earlier on this stream reconnects: its token has expired,
+      // and it may have a new one by now.
       const isRenewable = error.code === 'UNAUTHENTICATED' && open.wasHeard;
       if (TURNED_AWAY.has(error.code) && !isRenewable) this.#owner.turnedAway(error);
     }
@@ -238,19 +265,22 @@ export class StreamLink {
     const open = this.#open;
     if (open?.channel !== channel) return;
     this.#open = undefined;
-    // Closed now, a member that is well would report the session as disconnected before it is attached elsewhere.
+    // Delay closing the stream to a healthy member. Otherwise it would report the session as
+    // disconnected before it has reattached elsewhere.
     if (isWell) this.#time.after(MOVED_WITHIN_MS, () => open.stream.close());
     else open.stream.close();
     this.#owner.left();
   }
 }
 
-/** A quiet stream with watches is asked for a sign of life this often. */
+/** Interval at which an idle stream with watches is probed for liveness. */
 const PROBE_MS = 1_000;
-/** Past this without a leader's confirmation watches are stale, whatever the reason. */
+/** Watches are marked stale after this long without a leader confirmation, for any reason. */
 export const CONFIRMATION_MS_MAX = 2_500;
 
-/** When a stream was last heard of, by any word and by a leader's confirmation: pure. */
+/**
+ * Records when a stream last received any frame and when it last received a leader confirmation.
+ */
 export class LastHeard {
   atMs: number;
   confirmedAtMs: number;
@@ -260,32 +290,35 @@ export class LastHeard {
     this.confirmedAtMs = nowMs;
   }
 
-  /** How old the last confirmation is, once it is too old. */
+  /** Returns the age of the last leader confirmation if it is stale, otherwise undefined. */
   doubtfulForMs(nowMs: number): number | undefined {
     const ageMs = nowMs - this.confirmedAtMs;
     return ageMs >= CONFIRMATION_MS_MAX ? Math.round(ageMs) : undefined;
   }
 
-  /** Unless something is heard before. */
+  /** Time at which the stream counts as idle and should be probed, unless a frame arrives first. */
   get quietAtMs(): number {
     return this.atMs + PROBE_MS;
   }
 
-  /** When watches are to be looked after next. */
+  /** Returns the time of the next staleness check or probe for the watches. */
   nextLookMs(nowMs: number): number {
     const doubtAtMs = this.confirmedAtMs + CONFIRMATION_MS_MAX;
     return doubtAtMs > nowMs ? Math.min(doubtAtMs, this.quietAtMs) : this.quietAtMs;
   }
 }
 
-/** The server shows progress at least every 250 ms while a request is open. */
+/**
+ * Minimum silence after which a member counts as unresponsive. A healthy member sends a progress
+ * message at least every 250 ms while a request is pending.
+ */
 export const SILENCE_MS_MAX = 450;
 export const SILENCE_CHECK_MS = 75;
 
 /**
- * Tells a hung member from a stalled client and from a busy time: silence counts only while something is awaited, and never
- * more than the checking interval at once, so that a process that was stopped for a minute does not blame its member for it.
- * To be called about every SILENCE_CHECK_MS.
+ * Accumulates the member's silence; call it about every SILENCE_CHECK_MS. Silence counts only while
+ * a response is pending, and by at most one check interval per call. This keeps a client process
+ * that was paused for a minute from blaming the member.
  */
 function countSilence(open: Open, nowMs: number, isAwaiting: boolean): void {
   const passedMs = Math.min(nowMs - open.checkedAtMs, SILENCE_CHECK_MS);
@@ -293,44 +326,54 @@ function countSilence(open: Open, nowMs: number, isAwaiting: boolean): void {
   if (isAwaiting) open.quietMs += passedMs;
 }
 
-/** Without another member that does better, a silent one is kept for this long… */
+/** How long to stay with an unresponsive member if no other member is known to be healthier. */
 const PATIENCE_MS = 2_000;
-/** …and for longer soon after one was left: it may be a busy time, not an accident. */
+/**
+ * Longer silence timeout that applies soon after a previous timeout, because repeated silence
+ * suggests overload rather than a failure.
+ */
 const PATIENCE_AGAIN_MS = 4_000;
 const SOON_MS = 60_000;
-/** What lasts less than so many times as long as is usual now comes of a busy time. */
+/**
+ * A delay must be at least this many times the current typical delay to count as a failure rather
+ * than general load.
+ */
 const TIMES_USUAL = 3;
-/** What is usual is forgotten so soon. */
+/** How long the typical silence duration is remembered. */
 const USUAL_FOR_MS = 10_000;
 
 /**
- * Whether trouble of a member is a reason to leave it for another that took `otherMs` to answer. Where all are slow by turns,
- * whoever leaves waits anew for all that is under way, and soon has reason to leave again.
+ * Returns true if a member's delay is long enough to justify failing over to one that responded in
+ * `otherMs`. If all members are intermittently slow, a failover only restarts the pending requests
+ * and soon leads to another.
  */
 function isLongBeside(troubleMs: number, otherMs: number): boolean {
   return troubleMs >= TIMES_USUAL * otherMs;
 }
 
-/** How long to stay with a silent member. */
+/** Adaptive timeout that decides how long to stay with an unresponsive member. */
 class Patience {
-  /** When it was over last. */
+  /** Time at which the silence timeout last expired. */
   endedAtMs = Number.NEGATIVE_INFINITY;
-  /** The longest silence of late that ended with a word. */
+  /** The longest recent silence that ended with a response. */
   #usualMs = 0;
   #usualAtMs = Number.NEGATIVE_INFINITY;
 
-  /** When it is not known whether any other would answer. */
+  /** Returns the silence timeout to use when it is unknown whether another member would respond. */
   limitMs(nowMs: number): number {
     return nowMs - this.endedAtMs < SOON_MS ? PATIENCE_AGAIN_MS : PATIENCE_MS;
   }
 
-  /** Whether a silence is long even beside a member that took `otherMs` to answer, and beside those that ended of late. */
+  /**
+   * Returns true if a silence is long compared with both another member's response time (`otherMs`)
+   * and recent silences.
+   */
   isOver(quietMs: number, otherMs: number, nowMs: number): boolean {
     const usualMs = nowMs - this.#usualAtMs < USUAL_FOR_MS ? this.#usualMs : 0;
     return quietMs >= SILENCE_MS_MAX && isLongBeside(quietMs, Math.max(otherMs, usualMs));
   }
 
-  /** A member has spoken after a silence. */
+  /** Records the length of a silence that ended with a response. */
   heardAfter(quietMs: number, nowMs: number): void {
     const isOver = nowMs - this.#usualAtMs >= USUAL_FOR_MS;
     if (quietMs < this.#usualMs && !isOver) return;
@@ -339,22 +382,29 @@ class Patience {
   }
 }
 
-/** A member that takes longer is of no help. */
+/** Timeout for probing the standby. A slower member is not a useful failover target. */
 const ANSWER_MS_MAX = 2_000;
-/** By so much late, it was this process that stood still: the answer may lie there unread. */
+/**
+ * If a timeout fires this much too late, the local process was paused and the response may be
+ * buffered unread.
+ */
 const LATE_MS = 100;
 
 interface OpinionTerms extends StreamTerms {
-  /** The member in use has this long to do better itself; when within it the other is asked is left to chance. */
+  /**
+   * Grace period for the active member to recover. The standby is probed at a random time within
+   * it.
+   */
   readonly graceMs: number;
-  /** The other one is asked at most this often. */
+  /** Minimum interval between probes of the standby. */
   readonly everyMs: number;
 }
 
 /**
- * Whether the other member would do better. One that is slow or has no leader is left only for one that is
- * neither: when all of them are busy, clients that move add to the load they flee from, until nobody is
- * served any more. The question is load as well, and thousands may come upon it at the same moment.
+ * Probes the standby member before failing over. The client leaves a slow or leaderless member only
+ * for one that is neither, because when all members are overloaded, moving clients add load until
+ * no client is served. Probes are jittered and rate-limited, since thousands of clients may send
+ * them at once.
  */
 class SecondOpinion {
   readonly #terms: OpinionTerms;
@@ -366,8 +416,8 @@ class SecondOpinion {
   }
 
   /**
-   * Calls `leave` once the other one has proved to be well, if there is still reason to. `hasReason` is told how long its answer took;
-   * before it is asked, 0.
+   * Calls `failOver` if the standby proves healthy and `shouldFailOver` still holds.
+   * `shouldFailOver` receives the standby's response time, or 0 before the probe.
    */
   seek(hasReason: (tookMs: number) => boolean, leave: () => void): void {
     const { time, random, graceMs } = this.#terms;
@@ -376,14 +426,15 @@ class SecondOpinion {
     const ask = async (): Promise<void> => {
       const tookMs = hasReason(0) ? await this.#askOther() : undefined;
       this.#isSought = false;
-      // What the member in use has said meanwhile may have come with the answer, and is heard first.
+      // Defer the decision by one tick, so that frames from the active member that arrived with the
+      // probe response are processed first.
       if (tookMs !== undefined) time.after(0, () => hasReason(tookMs) && leave());
     };
     if (graceMs === 0) void ask();
     else time.after(random.below(graceMs), () => void ask());
   }
 
-  /** How long it took to say that it is well; undefined: it did not. */
+  /** Returns the standby's response time if it reports itself healthy, otherwise undefined. */
   async #askOther(): Promise<number | undefined> {
     const { links, time, everyMs } = this.#terms;
     const other = links.warm;

@@ -1,4 +1,7 @@
-/** The session of one connection, and what its client may believe of it. */
+/**
+ * Client-side session management: the open and attach handshake, heartbeats (touches), and the
+ * session state as judged by the client's own clock.
+ */
 import type { OpenSessionResponse } from '../../gen/index.js';
 import { UNHEARD_SESSIONS_MAX } from '../../model/client-limits.js';
 import { CLOCK_RATE_ERROR } from '../../model/limits.js';
@@ -9,39 +12,51 @@ import type { Entropy } from './random.js';
 
 export interface SessionTerms {
   readonly timeoutMs: number;
-  /** 0: none. */
+  /** Disconnect grace period in milliseconds, or 0 for none. */
   readonly graceMs: number;
-  /** False for sessions that own nothing: they wait for the cluster's word. */
+  /**
+   * Whether the client declares the session lost by its own clock. False for sessions that own
+   * nothing, which wait for the cluster to report the loss.
+   */
   readonly losesByClock: boolean;
 }
 
 export type Belief = 'CONNECTED' | 'SUSPENDED' | 'LOST';
 
-/** A touch unanswered through this many later ones is not waited for. */
+/** Maximum number of unacknowledged touches to track. Older ones are dropped. */
 const TOUCHES_OPEN_MAX = 16;
 
 /**
- * What a client may believe of its session, by its own clock: pure. CONNECTED while touches are
- * acknowledged, SUSPENDED past min(timeout, grace)·(1 − ρ) without one, LOST when the cluster says so or
- * past timeout·(1 − ρ): before any leader could have ended it and given its names away (S13).
- * Invariant: every bound counts from when the last acknowledged touch was sent, never from its answer.
+ * Tracks a session's state by the client's own clock, where ρ is the maximum clock rate error. The
+ * session is CONNECTED while touches are acknowledged, and SUSPENDED after min(timeout, grace) * (1
+ * - ρ) without an acknowledgement. It is LOST when the cluster reports so or after timeout * (1 -
+ * ρ), which is before any leader could have expired it and released its nodes (S13).
  *
- * A request to open a session may wait for a leader for longer than the timeout. Such a session is
- * alive, but the clock would declare it lost at once, along with the first writes sent in it. So it
- * is not usable, and cannot be lost by the clock, until a touch has been acknowledged in time.
+ * Invariant: every deadline counts from when the last acknowledged touch was sent, never from when
+ * the acknowledgement arrived.
+ *
+ * A request to open a session may wait for a leader for longer than the timeout. That session is
+ * alive, but the clock would immediately declare it lost, along with its first writes. A session is
+ * therefore not usable, and cannot expire locally, until a touch has been acknowledged in time.
  */
 export class SessionBelief {
   readonly terms: SessionTerms;
   state: Belief = 'SUSPENDED';
-  /** When the last acknowledged touch was sent. */
+  /** Send time of the most recent acknowledged touch. */
   vouchedAtMs: number;
-  /** Whether writes may be sent in it. Until then it owns nothing. Never becomes false again. */
+  /**
+   * True once writes may be sent in the session. Until then it owns nothing. It never reverts to
+   * false.
+   */
   isUsable: boolean;
   #touchedAtMs: number;
   #touches = 0;
   #open: { readonly number: number; readonly sentAtMs: number }[] = [];
 
-  /** `sentAtMs`: when the request that opened it was sent; `attached` tells of its answer. */
+  /**
+   * `sentAtMs` is when the request to open the session was sent. Call `onAttached` when its
+   * response arrives.
+   */
   constructor(terms: SessionTerms, sentAtMs: number) {
     this.terms = terms;
     this.vouchedAtMs = sentAtMs;
@@ -49,7 +64,9 @@ export class SessionBelief {
     this.#touchedAtMs = sentAtMs;
   }
 
-  /** A third of whatever would end it first. */
+  /**
+   * Heartbeat interval: one third of the session timeout or the grace period, whichever is shorter.
+   */
   get touchIntervalMs(): number {
     return this.#shortMs / 3;
   }
@@ -58,7 +75,10 @@ export class SessionBelief {
     return this.#touchedAtMs + this.touchIntervalMs;
   }
 
-  /** A touch is unanswered for so long that its member may hang: early enough to attach elsewhere. */
+  /**
+   * Time at which an unacknowledged touch suggests a hung member. It is early enough to attach to
+   * another member before the session expires.
+   */
   get doubtDueMs(): number {
     const [touch] = this.#open;
     return touch === undefined
@@ -66,7 +86,7 @@ export class SessionBelief {
       : touch.sentAtMs + this.touchIntervalMs / 2;
   }
 
-  /** Number of the touch to send now. */
+  /** Records that a touch is being sent and returns its number. */
   sendTouch(nowMs: number): number {
     this.#touches++;
     this.#touchedAtMs = nowMs;
@@ -82,7 +102,10 @@ export class SessionBelief {
     this.#vouch(found.sentAtMs, nowMs);
   }
 
-  /** An attach is a log entry: as good as a touch. Touches of the former attachment are void. */
+  /**
+   * Records a successful attach. It is a log entry, so it counts as an acknowledged touch. Pending
+   * touches from the previous attachment are discarded.
+   */
   attached(sentAtMs: number, nowMs: number): void {
     this.#open = [];
     this.#touchedAtMs = sentAtMs;
@@ -93,7 +116,7 @@ export class SessionBelief {
     this.state = 'LOST';
   }
 
-  /** To be called at least when `nextDueMs` has come. */
+  /** Updates the state from the clock. Must be called no later than `nextDueMs`. */
   tick(nowMs: number): Belief {
     if (this.state === 'LOST') return this.state;
     if (nowMs >= this.#lostAtMs) this.state = 'LOST';
@@ -110,8 +133,8 @@ export class SessionBelief {
     return graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
   }
 
-  // Points in time, not spans: a sum and a difference round differently, and whoever is woken at the one
-  // must find the other come.
+  // Deadlines are compared as absolute times, not durations. Floating-point sums and differences
+  // round differently, and a timer that fires at a deadline must find it expired.
   get #suspectedAtMs(): number {
     return this.vouchedAtMs + this.#shortMs * (1 - CLOCK_RATE_ERROR);
   }
@@ -121,11 +144,15 @@ export class SessionBelief {
     return this.vouchedAtMs + this.terms.timeoutMs * (1 - CLOCK_RATE_ERROR);
   }
 
-  /** An answer that came after a standstill may be so old that it gives no reason for trust. */
+  /**
+   * Records an acknowledgement. One that arrives after a process pause may be too old to make the
+   * session CONNECTED.
+   */
   #vouch(sentAtMs: number, nowMs: number): void {
     if (this.state === 'LOST') return;
     this.vouchedAtMs = Math.max(this.vouchedAtMs, sentAtMs);
-    // Half of the timeout must be left: the next touch may take as long as this one did.
+    // Require half of the timeout to remain, because the next touch may take as long as this one
+    // did.
     this.isUsable ||= nowMs - this.vouchedAtMs < this.terms.timeoutMs / 2;
     if (this.isUsable && nowMs < this.#suspectedAtMs) this.state = 'CONNECTED';
   }
@@ -134,45 +161,57 @@ export class SessionBelief {
 export interface SessionPlan {
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** Opened by the first change; owns nothing, so it waits for the cluster's word on its loss. */
+  /**
+   * If true, the session is opened by the first write. It owns no nodes, so it is lost only when
+   * the cluster reports so.
+   */
   readonly isLazy: boolean;
-  /** Asked for earlier, for the same purpose. */
+  /** An earlier, unconfirmed attempt to open the same session, whose secret is reused. */
   readonly earlier?: Unheard | undefined;
 }
 
-/** A session that was asked for and never heard of: it may yet be opened, and whoever asks again finds it. */
+/**
+ * A session whose open request got no response. It may still be opened, and a retry with the same
+ * secret returns it.
+ */
 interface Unheard {
   readonly secret: Buffer;
-  /** How often it was asked for. */
+  /** Number of open requests that were sent without a response. */
   readonly strays: number;
 }
 
 const SECRET_BYTES = 16;
-/** Bounds how many late replies to attaches that we gave up are expected. */
+/** Maximum number of abandoned attach requests that may still take effect late. */
 const STRAYS_MAX = 16;
 
 /**
- * The session of one connection: its secret and id, whether the open stream speaks for it, and what the
- * client may believe of it. A lazy one is opened by the first change and replaced when it is lost; any
- * other is opened at once, and its loss is final. It sends nothing itself.
+ * Manages the session of one connection: its secret and ID, whether the current stream is attached
+ * to it, and its state. A lazy session is opened by the first write and replaced when lost. Any
+ * other session is opened immediately, and its loss is final. This class builds requests but does
+ * not send them.
  */
 export class SessionKeeper {
   readonly plan: SessionPlan;
   readonly #label: string;
   readonly #entropy: Entropy;
   readonly state = new StateCell<SessionState>('SUSPENDED');
-  /** Drawn when it is first needed: most clients open no session of this kind. */
+  /**
+   * The session secret. It is generated on first use, because most clients never open their lazy
+   * session.
+   */
   #secret: Buffer | undefined;
   id: number | undefined;
   #belief: SessionBelief | undefined;
   #standing: 'detached' | 'greeting' | 'attached' = 'detached';
-  /** Of the request that opens or attaches it. */
+  /** Request ID of the pending open or attach handshake. */
   #greetingId = 0;
   #greetedAtMs = 0;
-  /** Greetings since the last that was welcome. */
+  /** Number of handshakes rejected since the last successful one. */
   #refusals = 0;
   #movedAtMs = Number.NEGATIVE_INFINITY;
-  /** Greetings that went without an answer: a busy member may come to each of them later. */
+  /**
+   * Number of handshakes that got no response. A busy member may still process each of them later.
+   */
   #strays = 0;
 
   constructor(plan: SessionPlan, label: string, entropy: Entropy) {
@@ -188,7 +227,10 @@ export class SessionKeeper {
     return isAsked ? { secret: this.#secret!, strays: this.#strays } : undefined;
   }
 
-  /** As negotiated, once it is open. */
+  /**
+   * The session timeout negotiated with the cluster, or the requested one until the session is
+   * open.
+   */
   get timeoutMs(): number {
     return this.#belief?.terms.timeoutMs ?? this.plan.timeoutMs;
   }
@@ -212,12 +254,15 @@ export class SessionKeeper {
     return this.#standing === 'greeting';
   }
 
-  /** Whether that is the answer to its greeting. */
+  /** Returns true if `id` is the request ID of the pending handshake. */
   isGreetedBy(id: number): boolean {
     return this.isGreeting && id === this.#greetingId;
   }
 
-  /** What the request `id` says: it opens the session, idempotent by its secret, or attaches to it. */
+  /**
+   * Starts a handshake with request ID `id` and returns its body. The request opens the session
+   * (idempotently, by its secret) or attaches to the existing one.
+   */
   greet(id: number, nowMs: number): OperationBody {
     this.#standing = 'greeting';
     this.#greetingId = id;
@@ -239,25 +284,25 @@ export class SessionKeeper {
     this.state.set(this.#belief.state);
   }
 
-  /** The greeting was turned away; returns how often that was so before. */
+  /** Records a rejected handshake and returns the number of earlier consecutive rejections. */
   refused(): number {
     return this.#refusals++;
   }
 
-  /** The request that ends it; undefined when it is not there to be ended. */
+  /** Returns the request that closes the session, or undefined if no session is attached. */
   closeRequest(): OperationPlan<void> | undefined {
     if (this.id === undefined || !this.isAttached) return undefined;
     const message = { id: 0, seq: 0, timeoutMs: 0, close: {} };
     return { message, isWrite: true, bytes: 64, read: () => undefined };
   }
 
-  /** The stream is gone. */
+  /** Records that the stream has ended, so the session is no longer attached. */
   detached(): void {
     if (this.isGreeting) this.#strays = Math.min(this.#strays + 1, STRAYS_MAX);
     this.#standing = 'detached';
   }
 
-  /** Number of a touch that is due, or 0. */
+  /** Returns the number of the touch to send if one is due, otherwise 0. */
   takeTouch(nowMs: number): number {
     if (this.#belief === undefined || !this.isAttached) return 0;
     return nowMs >= this.#belief.touchDueMs ? this.#belief.sendTouch(nowMs) : 0;
@@ -268,7 +313,7 @@ export class SessionKeeper {
     if (this.#belief !== undefined) this.state.set(this.#belief.state);
   }
 
-  /** True when it was lost just now, by our own clock. */
+  /** Updates the state from the clock. Returns true if the session has just expired locally. */
   tick(nowMs: number): boolean {
     const before = this.#belief?.state;
     if (this.#belief === undefined || before === 'LOST') return false;
@@ -281,19 +326,20 @@ export class SessionKeeper {
     return (this.isAttached ? this.#belief?.touchDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** When its member has to show that it is there. */
+  /** Time at which the member must be probed because a touch is still unacknowledged. */
   get doubtDueMs(): number {
     return (this.isAttached ? this.#belief?.doubtDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** When the session's state may change by the clock alone. */
+  /** Returns the next time at which the session's state can change through the clock alone. */
   believedUntilMs(nowMs: number): number {
     return this.#belief?.nextDueMs(nowMs) ?? Number.POSITIVE_INFINITY;
   }
 
   /**
-   * Another attachment took over. True: attach again, it may have been a late one of ours; false: another process
-   * uses the session.
+   * Handles a takeover of the session by another attachment. Returns true if the client should
+   * reattach, because the cause may be its own late handshake. Returns false if another process is
+   * using the session.
    */
   moved(nowMs: number): boolean {
     if (this.#strays > 0) {
@@ -325,7 +371,7 @@ export class SessionKeeper {
   }
 }
 
-/** Says what becomes of a session that its owner relies on. */
+/** Logs the state changes of a session that the application depends on. */
 export function logSession(keeper: SessionKeeper, log: ClientLogger): void {
   let before: SessionState | undefined;
   keeper.state.listen(() => {
@@ -342,13 +388,17 @@ export function logSession(keeper: SessionKeeper, log: ClientLogger): void {
 }
 
 /**
- * Sessions that were asked for in vain. A member may yet come to the request and open them, and each would stand for
- * as long as its timeout: whoever tries until there is a leader asks for the same one again.
+ * Remembers sessions whose open request got no response. A member may still open each of them, and
+ * they would linger until their timeout. Retries therefore reuse the same secret, so that waiting
+ * for a leader does not leak sessions.
  */
 export class UnheardSessions {
   readonly #plans: SessionPlan[] = [];
 
-  /** Of the next attempt; what it takes up is nobody else's. */
+  /**
+   * Returns the options for the next open attempt. It takes over a matching unconfirmed session, if
+   * any, so that no other attempt uses it.
+   */
   plan(timeoutMs: number, graceMs: number): SessionPlan {
     const isSame = (plan: SessionPlan) => plan.timeoutMs === timeoutMs && plan.graceMs === graceMs;
     const at = this.#plans.findIndex(isSame);
@@ -356,7 +406,7 @@ export class UnheardSessions {
     return found ?? { timeoutMs, graceMs, isLazy: false };
   }
 
-  /** When its connection is closed. */
+  /** Remembers a session if it is still unconfirmed. Called after its connection is closed. */
   keep({ plan, unheard }: SessionKeeper): void {
     if (unheard === undefined) return;
     this.#plans.push({ ...plan, earlier: unheard });

@@ -1,17 +1,23 @@
-/** One wake-up per owner, one run per turn, and the process awake for as long as something is under way. */
+/**
+ * Timer utilities: a single re-armable timer per owner, batching per event-loop iteration, and
+ * keeping the process alive while work is pending.
+ */
 
 import type { Backoff } from '../../lib/backoff.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { ownTimers, TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { outside } from './context.js';
 
-/** An alarm that is so late was held up by this process, which stood still. */
+/**
+ * A timer that fires this much too late indicates that the process was paused or its event loop was
+ * blocked.
+ */
 export const LATE_MS = 20;
 
 /**
- * Wakes its owner no later than the earliest time asked for since the last wake-up. `wasStill`: what came while the process stood
- * still was not read yet, since timers ring before that. An alarm set for at once rings behind it. `lateMs`: how long
- * after its time it rings.
+ * A timer that fires at the earliest time requested since it last fired. The callback's
+ * `wasProcessPaused` means that input received during a pause is still unread, because timers run
+ * before I/O; a timer set for now fires after that input. `lateMs` is how late the timer fired.
  */
 export class Alarm {
   readonly #time: Time;
@@ -29,7 +35,8 @@ export class Alarm {
     if (atMs >= this.#atMs) return;
     this.#cancel?.();
     this.#atMs = atMs;
-    // Its owner serves many: none of them is to live as long as its timer.
+    // Set the timer outside the async context. Its owner serves many requests, and the timer must
+    // not keep any of their contexts alive.
     const nowMs = this.#time.nowMs();
     const ring = (): void => this.#ring(Math.max(atMs, nowMs));
     this.#cancel = outside(() => this.#time.after(atMs - nowMs, ring));
@@ -44,13 +51,14 @@ export class Alarm {
   #ring(dueMs: number): void {
     this.stop();
     const lateMs = this.#time.nowMs() - dueMs;
-    // Not twice in a row: to a process that is always late, it would never be anything else.
+    // Never report a pause twice in a row. Otherwise a process that always lags would never expire
+    // anything.
     this.#wasStill = !this.#wasStill && lateMs >= LATE_MS;
     this.#wake(this.#wasStill, lateMs);
   }
 }
 
-/** Answers how to say whether something is under way: for as long the process is kept alive. */
+/** Returns a setter that keeps the process alive for as long as it was last called with true. */
 export function keepsAlive(time: Time): (isNeeded: boolean) => void {
   let cancel: Cancel | undefined;
   return (isNeeded) => {
@@ -63,8 +71,8 @@ export function keepsAlive(time: Time): (isNeeded: boolean) => void {
 }
 
 /**
- * Answers how to have something run once at the end of this turn: after all calls of the running code and of the promises
- * that settle with it, before the event loop moves on.
+ * Returns a function that schedules `run` once for the end of the current event-loop iteration:
+ * after the running code and its microtasks, but before the next I/O or timer.
  */
 export function atTurnEnd(run: () => void): () => void {
   let isScheduled = false;
@@ -80,7 +88,10 @@ export function atTurnEnd(run: () => void): () => void {
   };
 }
 
-/** How long it waits before it tries again, for members: the first wait is short, because the next member is likely well. */
+/**
+ * Backoff for reconnecting to members. The first delay is short, because the next member is
+ * probably healthy.
+ */
 export const RECONNECT_BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 };
-/** For a request that a member turned away. */
+/** Backoff for retrying a request that a member rejected. */
 export const REQUEST_BACKOFF: Backoff = { baseMs: 20, maxMs: 500 };

@@ -1,6 +1,7 @@
 /**
- * What a client says of itself with each call: its token, as it was given or as the environment names it, and its namespace.
- * A token never stands in an error or a log, not even one that is none.
+ * Client authentication headers: the bearer token (from the options or the environment) and the
+ * namespace, which are sent with every call. A token never appears in an error or log message, even
+ * if it is malformed.
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { Metadata } from '@grpc/grpc-js';
@@ -14,16 +15,20 @@ import type { ClientLogger, ClientOptions } from '../types.js';
 import { kept } from './context.js';
 import { NO_LOG } from './log.js';
 
-/** Asked for each call, since tokens are renewed. Undefined: there is none now. Throws UNAUTHENTICATED when none can be had. */
+/**
+ * Returns the current token, or undefined if there is none. It is called for every request, because
+ * tokens can be rotated. Throws UNAUTHENTICATED if the token cannot be obtained.
+ */
 export type TokenSource = () => Secret | undefined;
 
 const HEADER = 'authorization';
-/** Those of the cluster, and JWTs. */
+/** Matches Rollcall tokens and JWTs, in order to redact them. */
 const TOKENS = /(rct_|eyJ)\S+/g;
 
 /**
- * Of the option; without it ROLLCALL_TOKEN, or the file that ROLLCALL_TOKEN_FILE names. Throws INVALID_ARGUMENT when that
- * cannot be read, or holds no token. Undefined: there is none.
+ * Creates the token source from the `token` option, or else from ROLLCALL_TOKEN or the file named
+ * by ROLLCALL_TOKEN_FILE. Returns undefined if no token is configured. Throws INVALID_ARGUMENT if
+ * the token is unreadable or malformed.
  */
 export function tokenSource(
   given: ClientOptions['token'],
@@ -48,7 +53,10 @@ function atStart(where: string, read: () => string): Secret | undefined {
   }
 }
 
-/** While no new token can be had, the former is shown: whether it is still good is for members to say. */
+/**
+ * Creates a token source that rereads the token on each call. If that fails, it keeps using the
+ * previous token and lets the members decide whether it is still valid.
+ */
 function renewed(where: string, read: () => unknown, log: ClientLogger): TokenSource {
   let token: Secret | undefined;
   let told = '';
@@ -68,7 +76,9 @@ function renewed(where: string, read: () => unknown, log: ClientLogger): TokenSo
   };
 }
 
-/** Read again when it was changed. */
+/**
+ * Returns a function that reads the file, caching its contents until the modification time changes.
+ */
 function contentOf(path: string): () => string {
   let changedAt: number | undefined;
   let content = '';
@@ -76,7 +86,7 @@ function contentOf(path: string): () => string {
     const { mtimeMs } = statSync(path);
     if (mtimeMs === changedAt) return content;
     const text = readFileSync(path, 'utf8').trim();
-    // It is being written.
+    // A file that has become empty is probably being rewritten.
     if (text === '' && content !== '') throw new Error('it is empty');
     if (text !== '') changedAt = mtimeMs;
     content = text;
@@ -84,11 +94,14 @@ function contentOf(path: string): () => string {
   };
 }
 
-/** White space around it is none of it: secrets are often kept with a line break at their end. Throws on what is no token. */
+/**
+ * Validates a token and trims it, because secrets are often stored with a trailing newline. Throws
+ * if it is malformed.
+ */
 function secretOf(given: unknown): Secret | undefined {
   if (given === undefined) return undefined;
   if (typeof given !== 'string') {
-    // One that is rejected later would end the process.
+    // Attach a handler, because an unhandled rejection would crash the process.
     if (given instanceof Promise) given.catch(() => undefined);
     const what = given instanceof Promise ? 'a promise' : given === null ? 'null' : typeof given;
     throw new Error(`it must be text, and is ${what}`);
@@ -99,7 +112,10 @@ function secretOf(given: unknown): Secret | undefined {
   return text === '' ? undefined : new Secret(text);
 }
 
-/** For logs and errors, without the error itself: parsers quote what they could not read, and HTTP clients keep their headers. */
+/**
+ * Returns a redacted description of an error. The error itself is never logged, because parsers
+ * quote their input and HTTP clients retain request headers.
+ */
 function reasonOf(error: unknown): string {
   if (error instanceof SyntaxError) return 'it cannot parse what it reads';
   return error instanceof Error ? error.message.replace(TOKENS, '•••') : 'it failed';
@@ -110,23 +126,29 @@ export function showToken(metadata: Metadata, token: Secret | undefined): Metada
   return metadata;
 }
 
-/** Of a request over HTTP. */
+/** Returns the authorization header for an HTTP request, if there is a token. */
 export function tokenHeaders(token: Secret | undefined): Readonly<Record<string, string>> {
   return token === undefined ? {} : { [HEADER]: `Bearer ${token.reveal()}` };
 }
 
-/** The namespace that a token is for, by its name; empty: the default one, or there is no token now. */
+/**
+ * Returns the namespace encoded in the token's name. Returns an empty string for the default
+ * namespace or if no token is available.
+ */
 export function namespaceOfToken(token: TokenSource | undefined): string {
   try {
     const name = parseToken(token?.()?.reveal() ?? '')?.name;
     return boundNamespace([`token:${name}`]) ?? '';
   } catch {
-    // The first call says what is wrong with it.
+    // Ignore the error here. The first call reports what is wrong with the token.
     return '';
   }
 }
 
-/** Empty: that of the token, or the default one. */
+/**
+ * Adds the namespace header. If `namespace` is empty, the member uses the token's namespace or the
+ * default one.
+ */
 export function inNamespace(metadata: Metadata, namespace: string): Metadata {
   if (namespace !== '') metadata.set(NAMESPACE_HEADER, namespace);
   return metadata;
@@ -134,25 +156,31 @@ export function inNamespace(metadata: Metadata, namespace: string): Metadata {
 
 interface Way {
   readonly isEncrypted: boolean;
-  /** Undefined: as ROLLCALL_INSECURE says, which members heed too. */
+  /**
+   * Whether the network is trusted. If undefined, ROLLCALL_INSECURE decides, as it does for
+   * members.
+   */
   readonly isTrusted?: boolean | undefined;
 }
 
 /**
- * Where a client shows its token. In clear it is good for whoever reads it on the way: without TLS it stays on this machine,
- * unless somebody has said that the network keeps strangers away.
+ * Guards a token against being sent in plaintext, where anyone on the path could steal it. Without
+ * TLS, the token is sent only to loopback addresses, unless the network is declared trusted.
  */
 export class ShownToken {
   readonly #token: TokenSource | undefined;
   readonly #isSafe: boolean;
 
-  /** `token`: undefined where the client has none. */
+  /** `token` is undefined if the client has no token. */
   constructor(token: TokenSource | undefined, { isEncrypted, isTrusted }: Way) {
     this.#token = token;
     this.#isSafe = isEncrypted || (isTrusted ?? process.env.ROLLCALL_INSECURE === 'true');
   }
 
-  /** Of the member at `endpoint`, HOST:PORT. Throws as a TokenSource does, and INVALID_ARGUMENT where it must not be shown. */
+  /**
+   * Returns the token to send to `endpoint` (HOST:PORT). Throws UNAUTHENTICATED if it is
+   * unavailable, and INVALID_ARGUMENT if sending it there is unsafe.
+   */
   at(endpoint: string): Secret | undefined {
     this.check(endpoint);
     return this.#token?.();

@@ -1,4 +1,6 @@
-/** The calls on nodes over one connection: what the client and its sessions have in common. */
+/**
+ * Node operations over one connection. This is the base class of both the client and its sessions.
+ */
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
@@ -38,7 +40,7 @@ import { TreeWatch } from './watch.js';
 export interface TreeTerms {
   readonly root: Root;
   readonly time: Time;
-  /** For calls that name none. */
+  /** Default timeout for calls that do not set their own. */
   readonly timeoutMs: number;
 }
 
@@ -182,7 +184,10 @@ export class TreeCalls implements api.Tree {
     return this.#root.isNone ? call : call.then(show);
   }
 
-  /** What is missing above the node is made when the node is refused for it: mostly it is there. */
+  /**
+   * Creates a node and its missing parents. It tries the node first and creates parents only on
+   * NO_PARENT, because they usually exist.
+   */
   async #below(
     path: string,
     options: api.CreateOptions,
@@ -198,13 +203,19 @@ export class TreeCalls implements api.Tree {
     }
   }
 
-  /** All parts of a call have one deadline. */
+  /**
+   * Returns a function that gives the call options for each step, so that all steps share one
+   * deadline.
+   */
   #shared({ timeoutMs = this.#terms.timeoutMs, signal }: api.CallOptions): () => api.CallOptions {
     const { takeMs } = sharedLimit(timeoutMs, () => this.#terms.time.nowMs());
     return () => ({ signal, timeoutMs: takeMs() });
   }
 
-  /** A request that cannot be made rejects like one that fails. */
+  /**
+   * Validates and sends a call. Validation errors reject the promise instead of throwing
+   * synchronously.
+   */
   #call<T>(name: CallName, make: () => OperationPlan<T>, options: api.CallOptions): Promise<T> {
     try {
       checkOptions(name, options);
@@ -215,7 +226,10 @@ export class TreeCalls implements api.Tree {
   }
 }
 
-/** What it would add later would be left out without a word. */
+/**
+ * Rejects an async transaction callback, because operations that it added after an `await` would be
+ * silently dropped.
+ */
 function checkBuilt(built: unknown): void {
   const isLater = built instanceof Promise;
   if (isLater) built.catch(() => undefined);
@@ -223,8 +237,8 @@ function checkBuilt(built: unknown): void {
 }
 
 /**
- * Makes a node and those that are missing above it: from the lowest up until one is there, then down again. `create` makes one
- * node. One that somebody else has made meanwhile is as good.
+ * Creates a node and its missing ancestors, walking up until one exists and then back down.
+ * `create` creates a single node. A node created concurrently by another client counts as success.
  */
 async function createAll(create: (path: string) => Promise<unknown>, path: string): Promise<void> {
   try {
@@ -270,7 +284,7 @@ function createMessage(
   return { path, ...dataFields(data), ...rest };
 }
 
-/** null: no data at all. */
+/** Returns the data fields of a request. `null` means null data, as opposed to empty data. */
 function dataFields(data: api.Bytes | null): { data: Uint8Array; nullData: boolean } {
   const bytes = data === null ? NULL_DATA : toBytes(data);
   return { data: bytes, nullData: bytes === NULL_DATA };
@@ -278,7 +292,7 @@ function dataFields(data: api.Bytes | null): { data: Uint8Array; nullData: boole
 
 function toBytes(data: api.Bytes): Uint8Array {
   if (typeof data === 'string') {
-    // The encoder would put another character in its place, without a word.
+    // Reject lone surrogates, which the UTF-8 encoder would silently replace.
     checkText('data', data);
     return Buffer.from(data, 'utf8');
   }
@@ -326,7 +340,7 @@ function readGetAcl(response: OperationResponse): api.AclResult {
   return { acl, stat: statFrom(stat), revision };
 }
 
-/** Collects the guards and operations of one transaction, and reads what came of them. */
+/** Collects the guards and operations of one transaction and parses its results. */
 export class TransactionBuilder implements api.Transaction {
   readonly #root: Root;
   readonly #guards: Outgoing<wire.Guard>[] = [];

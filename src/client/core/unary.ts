@@ -1,7 +1,7 @@
 /**
- * Calls of their own, outside any stream: to the member in use or to a named one. Whoever fails is left
- * for the next until the deadline, as long as asking twice does no harm; otherwise the failure says
- * whether the call may have been applied.
+ * Unary RPCs outside the session stream, sent to the active member or to a specific one. A failed
+ * call is retried on another member until its deadline if repeating it is safe. Otherwise the error
+ * reports whether the call may have been applied.
  */
 
 import { delayMs } from '../../lib/backoff.js';
@@ -18,23 +18,29 @@ import type { StreamTerms } from './session-stream.js';
 import { REQUEST_BACKOFF } from './time.js';
 import { checkedEndpoint, checkRequest, checkSignal, checkTimeout } from './validate.js';
 
-/** A call of its own, outside any stream, and what comes of it. */
+/** A unary RPC: its method, request and retry semantics. */
 export interface Question<Request, Response> {
   readonly method: Method<Request, Response>;
   readonly request: Outgoing<Request>;
-  /** `once`: not to be sent again when it may have been applied. */
+  /**
+   * Retry semantics. `read` and `repeatable` calls are always safe to retry; a `once` call is not
+   * retried if it may have been applied.
+   */
   readonly kind: 'read' | 'repeatable' | 'once';
-  /** A member that takes longer is hung. */
+  /** Per-member timeout. A member that takes longer is considered hung. */
   readonly memberMsMax?: number;
 }
 
 export interface Answered<Response> {
   readonly answer: Response;
-  /** The member that answered. */
+  /** Address of the member that responded. */
   readonly endpoint: string;
 }
 
-/** As long as a member tries to serve a read; a healthy one answers in milliseconds. */
+/**
+ * Default per-member timeout, equal to how long a member tries to serve a read. A healthy member
+ * responds within milliseconds.
+ */
 const MEMBER_MS_MAX = 2_500;
 
 export interface UnaryOptions extends StreamTerms {
@@ -43,9 +49,9 @@ export interface UnaryOptions extends StreamTerms {
   readonly failFast: boolean;
 }
 
-/** The member is at fault: another one may do better. */
+/** Error codes that indicate a problem with the member, so another member may succeed. */
 const ELSEWHERE: readonly string[] = ['UNAVAILABLE', 'TIMEOUT', 'CLOSED', 'UNAUTHENTICATED'];
-/** No member has said anything. */
+/** Error codes that mean that no response was received. */
 const SILENCE: ReadonlySet<string> = new Set(['UNAVAILABLE', 'TIMEOUT']);
 const UNHEARD = { connected: () => undefined, failed: () => undefined };
 
@@ -78,8 +84,8 @@ export class UnaryCalls {
   }
 
   /**
-   * Asks another member, which passes it on: `endpoint` of the answer is that one's. Why `member` gave no answer is no failure of
-   * it.
+   * Sends the call through another member, which forwards it to `member`. The result's `endpoint`
+   * is that of the forwarding member, and an error from the target does not count against it.
    */
   async #askThrough<Request, Response>(
     { method, request, memberMsMax = MEMBER_MS_MAX }: Question<Request, Response>,
@@ -93,7 +99,7 @@ export class UnaryCalls {
       request: passed,
       kind: 'read',
     } as const;
-    // It gives the other half of this time.
+    // Double the timeout, because the forwarding member gives the target only half of it.
     const terms = { ...question, memberMsMax: 2 * memberMsMax };
     const { answer, endpoint } = await this.ask(terms, { ...options, member: undefined });
     if (answer.error !== undefined) throw errorFrom(answer.error);
@@ -104,7 +110,7 @@ export class UnaryCalls {
 interface AttemptTerms {
   readonly timeoutMs: number;
   readonly dueMs: number;
-  /** Aborts at the deadline, or when the caller does. */
+  /** Aborts at the deadline or when the caller cancels. */
   readonly limit: AbortSignal;
 }
 
@@ -112,11 +118,11 @@ class Attempt<Request, Response> {
   readonly #options: UnaryOptions;
   readonly #question: Question<Request, Response>;
   readonly #terms: AttemptTerms;
-  /** What a failure now says about its effect. */
+  /** The outcome to report if the call fails now: `unknown` if it may have been applied. */
   outcome: 'not-applied' | 'unknown' = 'not-applied';
-  /** What a member said last: that it does not know the credentials, say, or has no quorum. */
+  /** The most recent error that a member returned, such as invalid credentials or no quorum. */
   #refusal: RollcallError | undefined;
-  /** The caller's time has ended while a member was asked. */
+  /** True if the caller's deadline expired while a request was in flight. */
   #isOver = false;
 
   constructor(options: UnaryOptions, question: Question<Request, Response>, terms: AttemptTerms) {
@@ -135,7 +141,10 @@ class Attempt<Request, Response> {
     }
   }
 
-  /** Whoever was refused by one member is to read that, though the time ended while another was asked. */
+  /**
+   * Returns the error to report. An earlier rejection by one member is more useful than a timeout
+   * while trying another, so it takes precedence.
+   */
   reason(error: unknown): unknown {
     const isSilence = isRollcallError(error) && SILENCE.has(error.code);
     return isSilence && this.#refusal !== undefined ? this.#asSeen(this.#refusal) : error;
@@ -152,7 +161,8 @@ class Attempt<Request, Response> {
       } catch (error) {
         if (isRollcallError(error) && !SILENCE.has(error.code)) this.#refusal = error;
         if (this.#isOver) {
-          // It may have had only the last moments of that time, so nothing is said against it yet.
+          // The member may have had only the last moments of the deadline, so probe it instead of
+          // abandoning it.
           links.doubt(channel);
           throw error;
         }
@@ -160,7 +170,8 @@ class Attempt<Request, Response> {
         else if (!this.#mayRepeat(error)) throw error;
         else if (ELSEWHERE.includes(error.code)) {
           links.leave(channel, error);
-          // One member may know a CA or token that another does not know yet: no need to wait once all have refused.
+          // One member may accept a CA or token that another does not know yet, so try each, but
+          // fail as soon as all have rejected it.
           if (error.code === 'UNAUTHENTICATED' && links.isExhausted) throw error;
         } else {
           const backoffMs = delayMs(REQUEST_BACKOFF, failures, random);
@@ -193,7 +204,10 @@ class Attempt<Request, Response> {
     }
   }
 
-  /** A read has no effect, and what an earlier attempt may have done is not undone by a later one's refusal. */
+  /**
+   * Sets the error's outcome for the call as a whole. A read has no effect, and an earlier attempt
+   * may have been applied even if a later one was rejected.
+   */
   #asSeen(error: unknown): unknown {
     return isRollcallError(error) ? withOutcome(error, this.outcome) : error;
   }
@@ -204,7 +218,7 @@ class Attempt<Request, Response> {
     return isSafe && (error.retryable || ELSEWHERE.includes(error.code));
   }
 
-  /** Waits for a member to ask. */
+  /** Waits until a channel to a member of the verified cluster is available. */
   async #channel(): Promise<Channel> {
     const { links, failFast, time } = this.#options;
     for (;;) {
@@ -218,11 +232,15 @@ class Attempt<Request, Response> {
     }
   }
 
-  /** That the endpoints belong to one cluster, or until there is reason to look for another member. */
+  /**
+   * Waits until the endpoints are verified to belong to one cluster, or until the channel is
+   * abandoned or the deadline expires.
+   */
   async #untilSure(channel: Channel): Promise<void> {
     const { links, time } = this.#options;
     const { limit } = this.#terms;
-    // The first two that were dialled may both hang, and nobody else notices while nothing can be sent.
+    // Enforce the connect timeout here. The first two dialed members may both hang, and nothing
+    // else detects that while no call can be sent.
     const stopWaiting = time.after(links.connectMsMax, () => {
       if (!channel.isConnected)
         links.leave(channel, lost(channel.endpoint, 'takes too long to connect'));

@@ -1,6 +1,6 @@
 /**
- * What callers give, checked where they give it: what is none fails its own call at once and by name,
- * and never travels on a connection that others use.
+ * Argument validation for the SDK. An invalid argument fails its own call immediately with an error
+ * that names it, and is never sent on a connection that other calls share.
  */
 import { SPANS } from '../../codec/balancing-fields.js';
 import { parseEndpoint } from '../../lib/net/address.js';
@@ -17,7 +17,7 @@ export function check(option: string, isFit: boolean, wanted: string): asserts i
   if (!isFit) throw invalid(`option ${option} must be ${wanted}`);
 }
 
-/** What a call cannot do without. */
+/** Throws INVALID_ARGUMENT unless a required argument is an object. */
 export function checkObject(option: string, value: unknown): void {
   check(option, typeof value === 'object' && value !== null, 'an object');
 }
@@ -26,12 +26,17 @@ export function checkWork(option: string, work: unknown): void {
   check(option, typeof work === 'function', 'a function');
 }
 
-/** `problem`: as a message tells it, `.field: what is wanted`. */
+/**
+ * Throws INVALID_ARGUMENT if a message validator returned an error, which has the form
+ * `.field: expected value`.
+ */
 export function checkRequest(problem: string | undefined): void {
   if (problem !== undefined) throw invalid(problem.replace(/^\./, ''));
 }
 
-/** Text that can be sent as it stands. */
+/**
+ * Throws INVALID_ARGUMENT unless the value is a string that can be encoded as UTF-8 without loss.
+ */
 export function checkText(option: string, value: unknown): asserts value is string {
   check(option, typeof value === 'string', 'a string');
   const problem = textProblem(value);
@@ -43,7 +48,7 @@ export function checkName(what: string, name: unknown): void {
   if (problem !== undefined) throw invalid(`${what}: ${problem}`);
 }
 
-/** Why this is no deadline, or undefined when it is. */
+/** Returns an error message if the timeout is invalid, otherwise undefined. */
 export function timeoutProblem(timeoutMs: number): string | undefined {
   if (typeof timeoutMs === 'number' && timeoutMs >= 0 && timeoutMs <= TIMER_MS_MAX)
     return undefined;
@@ -55,7 +60,7 @@ export function checkTimeout(timeoutMs: number): void {
   if (problem !== undefined) throw invalid(problem);
 }
 
-/** Unset is fit. */
+/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from 0 to TIMER_MS_MAX. */
 export function checkWhole(option: string, value: number | undefined): void {
   const isFit = value === undefined || (Number.isInteger(value) && value >= 0);
   check(option, isFit && (value ?? 0) <= TIMER_MS_MAX, `a whole number from 0 to ${TIMER_MS_MAX}`);
@@ -65,7 +70,9 @@ export function checkSignal(signal: AbortSignal | undefined): void {
   check('signal', isSignal(signal), 'an AbortSignal');
 }
 
-/** Also one of another realm or library. */
+/**
+ * Returns true for undefined or any AbortSignal, including one from another realm or a polyfill.
+ */
 export function isSignal(signal: AbortSignal | undefined): boolean {
   return signal === undefined || typeof signal?.addEventListener === 'function';
 }
@@ -75,7 +82,7 @@ export function checkState(state: unknown): void {
   check('state', state === undefined || states.includes(state), INSTANCE_STATES.join(', '));
 }
 
-/** Of a service that is followed. */
+/** Validates the arguments of a call that watches a service. */
 export function checkFollowed(
   call: 'discover' | 'watchInstances',
   service: unknown,
@@ -111,7 +118,10 @@ export function checkWatch(path: string, options: api.WatchOptions): void {
   checkSignal(signal);
 }
 
-/** As members are named: HOST:PORT, with brackets where they belong. */
+/**
+ * Validates an endpoint and returns it in canonical HOST:PORT form, with IPv6 addresses in
+ * brackets.
+ */
 export function checkedEndpoint(text: string): string {
   const endpoint = parseEndpoint(text);
   if (endpoint === undefined) throw invalid(`an endpoint must be HOST:PORT, got "${text}"`);
@@ -292,7 +302,10 @@ const NAMES = {
 
 export type CallName = keyof typeof NAMES;
 
-/** The options of each call, by name: whatever else a caller states is refused. Held complete by the types. */
+/**
+ * Throws INVALID_ARGUMENT if `options` has a property that the call does not support. The compiler
+ * keeps the table of names in sync with the option types.
+ */
 export function checkOptions(call: CallName, options: unknown): void {
   checkNames(call, options, NAMES[call]);
 }

@@ -1,6 +1,6 @@
 /**
- * The watches of one connection: which still have to be started on the open stream, under which ids
- * they run there, when one that was turned away is started again, and what concerns all of them at once.
+ * Manages the watches of one connection: which must still be started on the current stream, their
+ * request IDs, retries after a rejection, and stream-wide events such as bookmarks and staleness.
  */
 
 import { filterText } from '../../catalog/filter.js';
@@ -30,11 +30,11 @@ export interface WatchSetOptions {
   readonly random: Random;
   readonly heard: LastHeard;
   readonly seen: Seen;
-  /** There is something to be sent. */
+  /** Called when there are new messages to send. */
   readonly changed: () => void;
 }
 
-/** A watch that was turned away rests as long as a request that was turned away so often. */
+/** A rejected watch backs off as long as a request that has failed this many times. */
 const REST_FAILURES = 4;
 const PASSED_MAX = 2;
 
@@ -42,23 +42,34 @@ export class WatchSet implements WatchHost {
   readonly #options: WatchSetOptions;
   readonly #waiting = new Set<TreeWatch>();
   /**
-   * Those that a member turned away for a while. Of one that goes on from a revision there may be events that no
-   * answer may overtake (contract W10): it goes again in front of the next calls, and an answer that came past it all
-   * the same is asked for again behind it. Once: who takes calls and still not the watch is not waited for.
+   * Watches that are backing off after a temporary rejection. A watch that resumes from a revision
+   * may have pending events that no response may overtake (contract W10). It is therefore restarted
+   * ahead of the next calls, and a response that overtakes it anyway is requested again. This
+   * happens only once, so that a member that accepts calls but keeps rejecting the watch cannot
+   * block them.
    */
   readonly #resting = new Map<TreeWatch, { cancel: Cancel; comesFirst: boolean }>();
-  /** How often answers came past them on this stream. */
+  /** Number of times that a response has overtaken each watch on this stream. */
   readonly #passed = new Map<TreeWatch, number>();
   readonly #running = new Map<number, TreeWatch>();
   readonly #ids = new Map<TreeWatch, number>();
   #ended: number[] = [];
-  /** Started on the open stream, and not yet known to the member as far as we can tell. */
+  /**
+   * IDs of watches that were sent on the current stream but are not yet known to have reached the
+   * member.
+   */
   readonly #unheard = new Set<number>();
-  /** Some of these may have nothing to say for long, and nothing was sent behind them. */
+  /**
+   * True if an unconfirmed watch may stay silent for a long time and no later request has been sent
+   * to confirm it.
+   */
   #needsAnswer = false;
-  /** What was sent behind them: once one of it is answered, the member has come to all before it. */
+  /**
+   * IDs of requests sent after unconfirmed watches. A response to one proves that the member has
+   * processed all earlier requests.
+   */
   readonly #followers = new Set<number>();
-  /** Why no watch can run any more. */
+  /** The error that permanently ended all watches, if any. */
   #over: RollcallError | undefined;
 
   constructor(options: WatchSetOptions) {
@@ -106,7 +117,10 @@ export class WatchSet implements WatchHost {
     this.#ended.push(id);
   }
 
-  /** What has to be sent for them now, at most a frame's worth: `hasUnsent` says when more is to come. */
+  /**
+   * Takes up to one frame of pending watch and unwatch messages. `hasUnsent` reports whether more
+   * remain.
+   */
   takeMessages(takeId: () => number): OperationMessage[] {
     const ended = this.#ended.splice(0, FRAME_OPERATIONS_MAX);
     const messages = ended.map((id): OperationMessage => ({ ...envelope(takeId()), unwatch: id }));
@@ -120,7 +134,10 @@ export class WatchSet implements WatchHost {
     return messages;
   }
 
-  /** A read, where watches that may have nothing to say for long need an answer behind them and no call goes there. */
+  /**
+   * Returns the calls to send after new watches. If a watch needs a later response to confirm that
+   * it started and there are no calls, adds a probe read.
+   */
   followed(calls: OperationMessage[], takeId: () => number): OperationMessage[] {
     if (!this.#needsAnswer) return calls;
     this.#needsAnswer = false;
@@ -145,12 +162,14 @@ export class WatchSet implements WatchHost {
     this.#unheard.delete(id);
     const watch = this.#running.get(id);
     if (watch === undefined) return;
-    // The member has taken it.
+    // The member has accepted the watch, so reset its overtake count.
     if (this.#passed.size > 0) this.#passed.delete(watch);
     watch.receive(response);
   }
 
-  /** The request with this id was refused: fails its watch, or starts it again in a while. */
+  /**
+   * Handles the rejection of a watch request. The watch either fails or is retried after a backoff.
+   */
   refused(id: number, detail: wire.ErrorDetail, endpoint: string | undefined): void {
     const watch = this.#running.get(id);
     if (watch === undefined) return;
@@ -167,10 +186,11 @@ export class WatchSet implements WatchHost {
     const { time, random, heard } = this.#options;
     const restMs = delayMs(REQUEST_BACKOFF, REST_FAILURES, random);
     const cancel = time.after(restMs, () => this.#rise(watch));
-    // What it was turned away for would turn away calls, too.
+    // Any other rejection affects calls as well as this watch.
     const isForAll = code !== 'DENIED';
     this.#resting.set(watch, { cancel, comesFirst: isForAll && watch.feed.goesOn });
-    // Answers go on meanwhile, and it would still pass for live.
+    // Mark the watch stale. Other responses keep arriving during the backoff, so it would otherwise
+    // still look live.
     const ageMs = Math.round(Math.max(0, time.nowMs() - heard.confirmedAtMs));
     if (watch.isLive) watch.doubt(ageMs);
   }
@@ -182,12 +202,18 @@ export class WatchSet implements WatchHost {
     this.#options.changed();
   }
 
-  /** Calls go next: behind what was turned away, has more to tell, and may be taken by now. */
+  /**
+   * Called before calls are sent. Restarts the backed-off watches whose pending events must precede
+   * the responses to those calls.
+   */
   beforeCalls(): void {
     for (const watch of [...this.#resting.keys()]) if (this.#comesFirst(watch)) this.#rise(watch);
   }
 
-  /** An answer as of `revision` would be shown before its events: it is to be asked for again. */
+  /**
+   * Returns true if a response at `revision` would overtake the pending events of a backed-off
+   * watch and must be requested again.
+   */
   isPassedBy(revision: number): boolean {
     if (this.#resting.size === 0) return false;
     let isFirstTime = false;
@@ -205,7 +231,10 @@ export class WatchSet implements WatchHost {
     return this.#resting.get(watch)?.comesFirst === true && !isStubborn;
   }
 
-  /** A member takes calls and watches in their order, but it may refuse what it has not come to. */
+  /**
+   * Records a response. A member processes requests in order, so a success confirms all earlier
+   * watches. A rejection does not, because it can be sent out of order.
+   */
   answered(id: number, isRefused: boolean): void {
     if (!this.#followers.delete(id)) return;
     if (isRefused) this.#needsAnswer = true;
@@ -215,12 +244,13 @@ export class WatchSet implements WatchHost {
   confirm(revision: number): void {
     this.#saw(revision, true);
     for (const [id, watch] of [...this.#running]) {
-      // On its way before the member knew of the watch, it would pass over what the watch is to be told.
+      // Skip unconfirmed watches. The bookmark may have been sent before the member knew of the
+      // watch, and would skip its events.
       if (!this.#unheard.has(id)) watch.confirm(revision);
     }
   }
 
-  /** Everyone is told when the last confirmation is too old, whatever the reason. */
+  /** Marks all watches stale if the last leader confirmation is too old, for any reason. */
   checkAge(): void {
     const { time, heard } = this.#options;
     const ageMs = heard.doubtfulForMs(time.nowMs());
@@ -231,7 +261,7 @@ export class WatchSet implements WatchHost {
     for (const watch of this.#all()) watch.doubt(ageMs);
   }
 
-  /** The stream is gone: all of them have to be started again. */
+  /** Handles the end of the stream. All running watches must be restarted on the next one. */
   detached(): void {
     for (const watch of this.#running.values()) this.#waiting.add(watch);
     this.#running.clear();
@@ -243,12 +273,12 @@ export class WatchSet implements WatchHost {
     this.#ended = [];
   }
 
-  /** Another history begins, of which nothing is known yet. */
+  /** Resets all watches for a new cluster epoch, so that they restart from a snapshot. */
   startOver(): void {
     for (const watch of this.#all()) watch.feed.startOver();
   }
 
-  /** Those there are; others may be started. */
+  /** Fails all current watches. New watches can still be started. */
   refuseAll(error: RollcallError): void {
     const all = this.#all();
     this.detached();
@@ -258,7 +288,7 @@ export class WatchSet implements WatchHost {
     for (const watch of all) watch.fail(error);
   }
 
-  /** Those that no member has told anything yet. The others keep what they show. */
+  /** Fails the watches that have not received anything yet. Established watches keep their data. */
   refuseNew(error: RollcallError): void {
     for (const watch of this.#all()) {
       if (watch.wasTold) continue;
@@ -272,7 +302,7 @@ export class WatchSet implements WatchHost {
     this.refuseAll(error);
   }
 
-  /** Ends all of them without an error. */
+  /** Closes all watches without an error. */
   closeAll(): void {
     this.#over = closed();
     const all = this.#all();
@@ -280,7 +310,9 @@ export class WatchSet implements WatchHost {
     for (const watch of all) void watch.close();
   }
 
-  /** Session reads never go back behind it, at whichever member. */
+  /**
+   * Records an observed revision, so that later session reads on any member are at least as recent.
+   */
   #saw(revision: number, isConfirmed: boolean): void {
     const { heard, seen } = this.#options;
     if (isConfirmed) heard.confirmedAtMs = heard.atMs;

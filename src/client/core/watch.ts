@@ -1,7 +1,7 @@
 /**
- * A watch as its reader sees it: an async iterable over a bounded buffer. When the reader is too slow
- * the watch starts again with a marked snapshot as soon as the reader asks for more, or fails, as the
- * caller chose: it never drops silently.
+ * The consumer side of a watch: an async iterable over a bounded buffer. If the consumer is too
+ * slow, the watch either fails or restarts with a resync snapshot on the next read, depending on
+ * `onOverflow`. Events are never dropped silently.
  */
 import type * as wire from '../../gen/index.js';
 import { WatchScope } from '../../gen/index.js';
@@ -17,31 +17,34 @@ import { Bell, heard, OVER } from './observable.js';
 import { changesOf, NO_ROOT, nodeOf, type Root } from './operation.js';
 import { checkWork, invalid } from './validate.js';
 
-/** What a watch needs of its connection. */
+/** The operations that a watch needs from its connection. */
 export interface WatchHost {
-  /** Whose revisions those are that it tells. */
+  /** The cluster epoch that the delivered revisions belong to. */
   readonly history: string;
-  /** (Re)starts it on the stream; the host calls `receive` from then on. */
+  /** Starts or restarts the watch on the stream. The connection then calls its `receive` method. */
   startWatch(watch: TreeWatch): void;
   stopWatch(watch: TreeWatch): void;
-  /** Doubts what has not been confirmed for too long. */
+  /** Marks watches stale if the last leader confirmation is too old. */
   checkAge(): void;
 }
 
 export interface WatchListener {
   event(event: api.WatchEvent): void;
-  /** The rules do not allow it now; it goes on asking. */
+  /** Called when the watch is denied by access rules. The watch keeps retrying. */
   denied?(error: RollcallError): void;
-  /** Once: closed or aborted, or failed with an error. */
+  /**
+   * Called once when the watch ends: with an error if it failed, or undefined if it was closed or
+   * aborted.
+   */
   ended(error: RollcallError | undefined): void;
 }
 
 export interface TreeWatchOptions extends api.WatchOptions {
-  /** In front of its path, and not shown. */
+  /** Prefix added to the watched path and removed from the paths of events. */
   readonly root?: Root | undefined;
-  /** Below services: instances that do not pass may be left out. */
+  /** For watches on services: the member may omit instances that do not match this filter. */
   readonly filter?: InstanceFilter | undefined;
-  /** A refusal by the rules does not end it: it goes on when they allow it. */
+  /** If true, a permission error does not end the watch. It retries until access is granted. */
   readonly outlastsRefusal?: boolean;
 }
 
@@ -54,7 +57,7 @@ export class TreeWatch implements api.Watch {
   readonly #onAbort = () => this.#stop();
   readonly #unlisten: (() => void) | undefined;
   #listener: WatchListener | undefined;
-  /** Overflown: waits for the reader before it starts again. */
+  /** True after a buffer overflow. The watch restarts when the consumer reads again. */
   #isResting = false;
   #isRead = false;
   readonly #outlastsRefusal: boolean;
@@ -82,12 +85,12 @@ export class TreeWatch implements api.Watch {
     return this.feed.isLive;
   }
 
-  /** A member has said something on it. */
+  /** True once the watch has received any response from a member. */
   get wasTold(): boolean {
     return this.#wasTold;
   }
 
-  /** Whether it is over for good when a member refuses it so. */
+  /** Returns true if a rejection with this error code ends the watch permanently. */
   isEndedBy(code: string): boolean {
     return code !== 'DENIED' || !this.#outlastsRefusal;
   }
@@ -96,7 +99,10 @@ export class TreeWatch implements api.Watch {
     return this.#buffer.isEnded;
   }
 
-  /** In place of iterating: for readers inside the SDK, which keep up by construction. */
+  /**
+   * Delivers events directly to a listener, without buffering. For consumers inside the SDK, which
+   * always keep up.
+   */
   deliverTo(listener: WatchListener): void {
     this.#listener = listener;
     if (this.isEnded) listener.ended(this.#buffer.error);
@@ -116,17 +122,20 @@ export class TreeWatch implements api.Watch {
     if (!this.#isResting) this.#take(this.feed.doubt(ageMs));
   }
 
-  /** Looks at the clock: a process that stood still may ask before its timers ring. */
+  /**
+   * Checks for staleness against the clock, because after a process pause this may run before the
+   * overdue timers fire.
+   */
   checkAge(): void {
     this.#host.checkAge();
   }
 
-  /** It goes on asking. */
+  /** Notifies the listener of a permission error. The watch keeps retrying. */
   denied(error: RollcallError): void {
     this.#listener?.denied?.(error);
   }
 
-  /** It cannot go on. */
+  /** Ends the watch permanently with an error. */
   fail(error: RollcallError): void {
     this.#unlisten?.();
     this.#buffer.end(error);
@@ -151,7 +160,7 @@ export class TreeWatch implements api.Watch {
       event: heard(listener),
       ended: heard((error: RollcallError | undefined) => ended?.(error)),
     };
-    // Not before the caller has its hands on it.
+    // Defer delivery, so that the listener is not called before `subscribe` has returned.
     ownTimers.queueMicrotask(() => this.#handOver(told));
     return { [Symbol.dispose]: () => this.#stop() };
   }
@@ -175,7 +184,10 @@ export class TreeWatch implements api.Watch {
     return { path, scope, revision, isLive, buffered: this.#buffer.size };
   }
 
-  /** Events go to one reader: two would each see a part. One that has ended may be asked again why. */
+  /**
+   * Ensures that the watch has a single consumer, since two would each see only some events. An
+   * ended watch can be read again to get its error.
+   */
   #claim(): void {
     if (this.#isRead && !this.isEnded)
       throw invalid('this watch is being read already: start another watch');
@@ -222,12 +234,12 @@ export class TreeWatch implements api.Watch {
 }
 
 const WATCH_EVENTS_DEFAULT = 1024;
-/** Bytes of node data kept for a slow reader of one watch. */
+/** Maximum bytes of node data buffered for one watch. */
 const WATCH_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * What a watch keeps for a reader that is slower than the cluster, bounded in events and bytes. One
- * reader at a time; closing or failing ends it after what was kept, aborting at once.
+ * Buffer for a watch's slow consumer, bounded by event count and bytes. It supports one consumer at
+ * a time. After a failure the buffered events are still delivered; an abort discards them.
  */
 export class EventBuffer {
   readonly #eventsMax: number;
@@ -252,7 +264,10 @@ export class EventBuffer {
     return this.#end?.error;
   }
 
-  /** False: it was full, and everything kept is gone. A snapshot is always taken. */
+  /**
+   * Adds an event. If the buffer is full, discards its contents and returns false. An empty buffer
+   * accepts an event of any size, so a snapshot always fits.
+   */
   push(event: api.WatchEvent): boolean {
     if (this.#end !== undefined) return true;
     const bytes = bytesOf(event);
@@ -280,13 +295,18 @@ export class EventBuffer {
     this.#bytes = 0;
   }
 
-  /** `error` undefined: the reader's loop ends; otherwise it throws it. Only the first end counts. */
+  /**
+   * Ends the buffer. Once it is drained, `take` throws `error` or, without one, reports the end.
+   * Only the first call has an effect.
+   */
   end(error?: RollcallError): void {
     this.#end ??= { error };
     this.#bell.ring();
   }
 
-  /** undefined: ended. `onEmpty` is called before it waits. */
+  /**
+   * Returns the next event, or undefined if the buffer has ended. Calls `onEmpty` before waiting.
+   */
   async take(onEmpty: () => void): Promise<api.WatchEvent | undefined> {
     for (;;) {
       const kept = this.#kept.shift();
@@ -317,7 +337,7 @@ export interface FeedOptions {
   readonly scope: api.WatchScopeName;
   readonly from: 'snapshot' | 'now' | api.RevisionNumber;
   readonly root?: Root;
-  /** The history that is told. */
+  /** Returns the cluster epoch that the delivered revisions belong to. */
   readonly whose: () => string;
 }
 
@@ -335,9 +355,10 @@ interface Scan {
 }
 
 /**
- * One watch across any number of streams: pure. Turns what members send into whole events, knows from
- * where to resume, and shows a snapshot only when it is complete. Invariant: events leave it in rising
- * order of revision, none twice; after a snapshot that replaces what was missed, `resync` says so.
+ * State machine of one watch across any number of streams. It assembles chunked responses into
+ * complete events, tracks the revision to resume from, and emits a snapshot only when it is
+ * complete. Invariant: events are emitted in increasing revision order without duplicates, and a
+ * snapshot that replaces missed events has `resync` set.
  */
 export class Feed {
   readonly #options: FeedOptions;
@@ -346,7 +367,7 @@ export class Feed {
   #needsSnapshot: boolean;
   #hasShown = false;
   #scan: Scan | undefined;
-  /** Of a revision whose rest is on its way. */
+  /** Events received so far of a revision that spans several messages. */
   #part: readonly wire.Event[] = [];
   #liveness: 'unknown' | 'live' | 'stale' = 'unknown';
 
@@ -365,7 +386,7 @@ export class Feed {
     return this.#options.scope;
   }
 
-  /** Everything up to here has been received. */
+  /** The revision up to which all events have been received. */
   get revision(): api.RevisionNumber {
     return this.#revision;
   }
@@ -374,25 +395,30 @@ export class Feed {
     return this.#liveness === 'live';
   }
 
-  /** Its next start is told of what came after a revision. */
+  /**
+   * True if the next start resumes after a known revision instead of from a snapshot or from now.
+   */
   get goesOn(): boolean {
     return !this.#needsSnapshot && (this.#revision > 0 || this.#options.from !== 'now');
   }
 
-  /** What was kept is given up: the next start asks for everything. */
+  /** Makes the next start request a resync snapshot, because buffered events were dropped. */
   forget(): void {
     this.#needsSnapshot = true;
     this.#hasShown = true;
   }
 
-  /** Another history begins: what is known says nothing of it, and its revisions may be lower. */
+  /**
+   * Resets the watch for a new cluster epoch, where the known state is invalid and revisions may be
+   * lower.
+   */
   startOver(): void {
     if (this.#revision === 0) return;
     this.forget();
     this.#revision = 0;
   }
 
-  /** To begin, or to go on at another member. */
+  /** Returns the request that starts the watch or resumes it on another member. */
   start(): Outgoing<wire.WatchRequest> {
     this.#scan = undefined;
     this.#part = [];
@@ -411,7 +437,7 @@ export class Feed {
     return [];
   }
 
-  /** Everything up to `revision` was sent, and a leader is confirmed. */
+  /** Handles a bookmark: all events up to `revision` were sent and a leader is confirmed. */
   confirm(revision: api.RevisionNumber): api.WatchEvent[] {
     const shown = this.#showWhenCaughtUp(revision);
     if (this.#needsSnapshot || this.#scan !== undefined) return shown;
@@ -427,7 +453,10 @@ export class Feed {
     return [{ type: 'stale', ageMs }];
   }
 
-  /** All events of a revision together (contract 7), in however many messages they came. */
+  /**
+   * Reassembles the events of a revision from several messages, so that they are delivered together
+   * (contract 7).
+   */
   #join(events: wire.Events): api.WatchEvent[] {
     if (events.more) {
       this.#part = [...this.#part, ...events.events];
@@ -458,7 +487,8 @@ export class Feed {
 
   #snapshot(snapshot: wire.Snapshot): api.WatchEvent[] {
     const { nodes, revision, complete, resync, restarted, epochChanged } = snapshot;
-    // The cluster never was where this watch wants to go on: waiting for that would be silence, maybe for ever.
+    // The resume revision belongs to another cluster epoch. Reset it, or the watch might wait
+    // forever for the cluster to reach it.
     if (epochChanged) this.startOver();
     if (this.#scan === undefined || this.#scan.isComplete || restarted) {
       this.#scan = { nodes: new Map(), wasChanged: false, isComplete: false, resync: false };
@@ -474,7 +504,10 @@ export class Feed {
     return this.#showWhenCaughtUp(revision);
   }
 
-  /** A member that lags behind what was shown before is followed in silence until it has caught up. */
+  /**
+   * Emits the completed snapshot, but only once a lagging member has caught up to the last
+   * delivered revision.
+   */
   #showWhenCaughtUp(revision: api.RevisionNumber): api.WatchEvent[] {
     const scan = this.#scan;
     if (scan?.isComplete !== true || revision < this.#revision) return [];
@@ -489,7 +522,10 @@ export class Feed {
     return [{ type: 'snapshot', revision, nodes, resync, clusterEpoch }];
   }
 
-  /** Changes behind the cursor of a scan under way, or on the way to what was shown before. */
+  /**
+   * Applies changes to a pending snapshot that is still arriving or waiting for its member to catch
+   * up.
+   */
   #mergeIntoScan(scan: Scan, events: wire.Events): api.WatchEvent[] {
     for (const { type, path, node } of this.#changes(events)) {
       if (type === 'deleted') scan.nodes.delete(path);

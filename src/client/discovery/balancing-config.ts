@@ -1,6 +1,7 @@
 /**
- * How a view balances: what its code says, else what the service's settings say, else the default. A wrong option of
- * the code is refused by name; a wrong setting of the service is as if it was not set. Pure.
+ * Resolves the load-balancing configuration of a discovery view: options in code take precedence
+ * over service settings, which take precedence over defaults. An invalid option throws an error
+ * that names it. An invalid service setting is ignored.
  */
 
 import { splitOf } from '../../catalog/split.js';
@@ -38,7 +39,9 @@ const OWN: Table<
   Pick<BalancingTerms, 'overprovisioning' | 'slowStartMs' | 'panicPercent' | 'subset'>
 > = SPANS.own;
 
-/** Throws INVALID_ARGUMENT. */
+/**
+ * Validates the load-balancing options of `discover`. Throws INVALID_ARGUMENT if one is invalid.
+ */
 export function checkBalancing({ balancer, balancing }: DiscoverOptions): void {
   check('balancer', balancer === undefined || isPolicyName(balancer), POLICY_NAMES.join(', '));
   if (balancing === undefined) return;
@@ -60,7 +63,10 @@ function checkSubset(balancer: DiscoverOptions['balancer'], subset = 0): void {
   check('balancing.subset', subset === 0 || !isKeyed, wanted);
 }
 
-/** Of options that were checked. `zone`: where this process runs. */
+/**
+ * Merges validated options with the service settings and the defaults. `zone` is the zone that this
+ * process runs in.
+ */
 export function balancingTerms(
   { balancer, balancing = {} }: DiscoverOptions,
   settings: ServiceSettingsView,
@@ -85,7 +91,7 @@ export function balancingTerms(
   };
 }
 
-// ---- What code says ----
+// ---- Validation of options ----
 
 function checkGroup(name: string, table: Spans, given: object | false | undefined): void {
   if (given === undefined || given === false) return;
@@ -113,7 +119,7 @@ function isFailover(failover: BalancingOptions['failover']): boolean {
   return isList && failover.every((role) => typeof role === 'string');
 }
 
-// ---- What is left open ----
+// ---- Fallback to service settings and defaults ----
 
 type Fields = ServiceSettingsView['fields'];
 
@@ -127,7 +133,10 @@ function group<T>(
   return numbers(`${name}.`, table, (given ?? {}) as Given, fields);
 }
 
-/** Not there unless it is asked for. */
+/**
+ * Resolves the service-wide circuit breaker, which is disabled unless an option or setting enables
+ * it.
+ */
 function serviceBreakerOf(
   { serviceBreaker }: BalancingOptions,
   fields: Fields,

@@ -1,7 +1,8 @@
 /**
- * Picks an instance for each call. `route` selects the endpoints for the pick's filter; the client's
- * own layers (subset, failover groups, health, zones) narrow them, and a policy picks one. Pickers
- * are built on first use after a change, so a pick between two changes runs only the policy.
+ * The load balancer of one discovery view, which picks an instance for each call. `route` selects
+ * the endpoints that match the pick's filter, candidate selection (subset, failover groups, health,
+ * zones) narrows them, and the policy picks one. Pickers are rebuilt lazily after a change, so most
+ * picks run only the policy.
  */
 import { passes } from '../../catalog/filter.js';
 import { isRoutable, route } from '../../catalog/routing.js';
@@ -36,41 +37,53 @@ export interface BalancingHost {
   readonly service: string;
   readonly time: Time;
   readonly random: Random;
-  /** From 0 to 2 ** 32: which part of a large service is this caller's. */
+  /** Returns this client's subsetting seed, from 0 to 2 ** 32. */
   caller(): number;
   tell(event: api.HealthEvent): void;
-  /** Calls to an instance are counted in `times` from now on, until that is emptied. */
+  /**
+   * Called on an instance's first call since the last report. Further calls accumulate in `times`
+   * until the reporter clears it.
+   */
   counted(called: Omit<Called, 'service'>): void;
-  /** The new version of a split service has failed a call. */
+  /** Called when a call to the new version of a traffic split fails. */
   failed(): void;
 }
 
-/** Instances that turn a call away before it is given up. */
+/**
+ * Maximum number of picked instances that may reject a call (because of limits or circuit breakers)
+ * before it fails with OVERLOADED.
+ */
 const REFUSALS_MAX = 16;
 const NO_RETRY = { maxAttempts: 1, budgetPercent: 0, minRetries: 0 };
 const ANY: api.PickOptions = {};
-/** The weight of a split is a percentage with two decimals. */
+/**
+ * Number of buckets for random split assignment. A split's weight is a percentage with two
+ * decimals.
+ */
 const SHARES = 10_000;
 
-/** For picks of one kind. */
+/** The cached pickers for one combination of role, tags and version. */
 interface Choice {
   readonly picker: Picker;
-  /** Where a pick goes that may have none of the others. Most picks never do, so it is made for the first that does. */
+  /**
+   * Returns the picker for picks that exclude all primary endpoints. It is built lazily, because it
+   * is rarely needed.
+   */
   readonly spare: () => Picker;
-  /** Where what is tried again goes first; made as late. */
+  /** Returns the picker over healthy endpoints, which retries use first. It is built lazily. */
   readonly well: () => Picker;
   readonly isPanic: boolean;
   readonly tier: string;
-  /** Whom calls go to where there is a subset; empty otherwise. */
+  /** The instances that receive calls if subsetting is enabled; otherwise empty. */
   readonly instances: readonly Instance[];
 }
 
-/** What a choice is made for. */
+/** The criteria that a set of pickers is built for. */
 interface Wanted {
   readonly filter?: InstanceFilter;
-  /** For users of the new version. */
+  /** True for calls routed to the new version of a traffic split. */
   readonly isNew: boolean;
-  /** Ids not to pick. */
+  /** IDs of instances to exclude. */
   readonly without?: ReadonlySet<string>;
 }
 
@@ -79,14 +92,17 @@ export class Balancing {
   readonly #host: BalancingHost;
   readonly #candidates = new Candidates();
   readonly #health: Health;
-  /** Ids, each as often as somebody wants it avoided. */
+  /** Reference counts of the instance IDs passed to `avoid`. */
   readonly #avoided = new Map<string, number>();
   readonly #budget: RetryBudget;
   readonly #alarm: Alarm;
   #terms: BalancingTerms;
   readonly #policies = new Recent<string, Policy>(PICK_KINDS_MAX);
   readonly #choices = new Recent<string, Choice>(PICK_KINDS_MAX);
-  /** Those without role and tags, while nothing has changed: of the old version, or of all, and of the new one. */
+  /**
+   * Cached pickers for picks without a role or tags. Index 0 is for the old version (or all
+   * instances if there is no split), and index 1 for the new version.
+   */
   #plain: [old?: Choice, new?: Choice] = [];
   #subset: readonly Instance[] | undefined;
   #version = -1;
@@ -106,7 +122,7 @@ export class Balancing {
     return this.#terms.policy;
   }
 
-  /** Undefined: calls go to all. */
+  /** The instances in this client's subset, or undefined if subsetting is disabled. */
   get subset(): readonly Instance[] | undefined {
     if (this.#terms.subset === 0) return undefined;
     if (this.#health.version !== this.#version) this.#forget();
@@ -155,14 +171,17 @@ export class Balancing {
     return picker.pick(options) ?? spare().pick(options) ?? this.#pickBeyond(options, isNew);
   }
 
-  /** Who may have nobody of his subset, nor of those that come next, has a subset of the others. */
+  /**
+   * Picks from a new subset of the remaining instances, for a call that excludes the whole subset
+   * and its standbys.
+   */
   #pickBeyond(options: api.PickOptions, isNew: boolean): Pick | undefined {
     const { exclude = [] } = options;
     if (this.#terms.subset === 0 || exclude.length === 0) return undefined;
     return this.#choiceFor(options, isNew, exclude).picker.pick(options);
   }
 
-  /** Whether the call is one of those that get the new version. */
+  /** Returns true if the traffic split routes this call to the new version. */
   #isOfNew({ key }: api.PickOptions): boolean {
     const { split } = this.#terms;
     if (split === undefined) return false;
@@ -170,12 +189,18 @@ export class Balancing {
     return this.#host.random.below(SHARES) < Math.round((split.weight * SHARES) / 100);
   }
 
-  /** The new version has all users. Until then the old one speaks for the service. */
+  /**
+   * True if the new version gets 100% of the traffic. Until then, the old version determines the
+   * service's reported status.
+   */
   get #isNewWhole(): boolean {
     return this.#terms.split?.weight === 100;
   }
 
-  /** undefined: there is nobody. Throws OVERLOADED when there is, but the call may not be made now. */
+  /**
+   * Picks an instance and counts the request as in flight. Returns undefined if there is no
+   * instance. Throws OVERLOADED if limits, circuit breakers or the retry budget block the call.
+   */
   acquire(options: api.AcquireOptions = ANY): api.PickHandle | undefined {
     const { attempt = 1, repeated = false } = options;
     if (attempt === 1) this.#budget.called(this.nowMs());
@@ -203,12 +228,15 @@ export class Balancing {
     throw this.#overloaded(attempt, why);
   }
 
-  /** Of a call, the first among them. */
+  /** Maximum attempts per call, including the first. */
   get maxAttempts(): number {
     return (this.#terms.retry ?? NO_RETRY).maxAttempts;
   }
 
-  /** An answer that came fast because it is an error must not draw more calls. */
+  /**
+   * Records the result of a call. Fast errors are left out of the latency average, so that a
+   * failing instance does not attract more calls.
+   */
   ended(outcome: Outcome): void {
     const { pick, result, latencyMs, heldMs, nowMs } = outcome;
     const { load, instance } = pick;
@@ -313,7 +341,10 @@ export class Balancing {
     return { picker, spare, well, isPanic, tier, instances };
   }
 
-  /** Each version has groups, a subset and near ones of its own. */
+  /**
+   * Selects the candidates for a pick. Each version of a split has its own failover groups, subset
+   * and zone preference.
+   */
   #layersFor({ filter, isNew, without }: Wanted): Layered {
     const { subset, split } = this.#terms;
     const all = this.#candidates.judgedBy(this.#health, this.nowMs(), this.#avoided);
@@ -330,7 +361,7 @@ export class Balancing {
     return chooseNew(narrow(sides.new), narrow(sides.old), this.#terms);
   }
 
-  /** Of the versions that have users. */
+  /** Returns the subset instances of every version that currently receives traffic. */
   #callable(): readonly Instance[] {
     const { weight = 0 } = this.#terms.split ?? {};
     const old = weight < 100 ? this.#choiceFor(ANY, false).instances : [];
@@ -358,7 +389,7 @@ export class Balancing {
     this.#choices.clear();
   }
 
-  /** What has become due by time alone. */
+  /** Applies health transitions that are due, such as the end of an ejection. */
   #pass(): void {
     this.#health.pass(this.nowMs());
     this.#arm();
@@ -386,12 +417,12 @@ function candidatesFor(
   return found;
 }
 
-/** What came of it. */
+/** The result of one call attempt. */
 export interface Outcome {
   readonly pick: Pick;
   readonly attempt: number;
   readonly result: api.CallResult;
-  /** As reported; for how long it was held, where nobody said. */
+  /** The reported latency or, if none was reported, the time from acquire to report. */
   readonly latencyMs: number;
   readonly heldMs: number;
   readonly nowMs: number;
@@ -402,7 +433,7 @@ interface PickedHost {
   ended(outcome: Outcome): void;
 }
 
-/** A pick that counts as a request under way until it is reported or disposed, once. */
+/** A pick that counts as an in-flight request until it is first reported or disposed. */
 export class CountedPick implements api.PickHandle {
   readonly instance: Instance;
   readonly #pick: Pick;
@@ -436,7 +467,7 @@ export class CountedPick implements api.PickHandle {
     this.report(resultOf(error), latencyMs);
   }
 
-  /** Without a report the request counts neither as success nor as failure. */
+  /** Ends the request. If it was not reported, it counts as neither a success nor a failure. */
   [Symbol.dispose](): void {
     this.report('cancelled');
   }
@@ -445,12 +476,12 @@ export class CountedPick implements api.PickHandle {
 type Listener = (call: api.CallEvent) => void;
 
 /**
- * Who watches the calls of a view, and what they are told: each attempt when it has ended, and each that found nobody to
- * take it. Invariant: while nobody watches, a call makes nothing here.
+ * The `watchCalls` listeners of a view. They are notified of each completed attempt and each
+ * attempt that found no instance. Invariant: without listeners, a call allocates nothing here.
  */
 class CallWatchers {
   readonly #service: string;
-  /** A new list at each change: calls are told by the thousand, and listeners seldom come and go. */
+  /** Copy-on-write list, because it is iterated for every call and rarely changes. */
   #listeners: readonly Listener[] = [];
 
   constructor(service: string) {
@@ -489,9 +520,9 @@ class CallWatchers {
 }
 
 /**
- * The instances that a view may pick from, each with its load and with what was found out by using it. Invariant: what
- * does not change is the same object in the same place, so that a change among twenty thousand costs little; a list
- * that was handed out is never altered.
+ * The instances that a view can pick from, each with its load and health. Invariant: unchanged
+ * entries keep their object identity and position, so that one change among 20,000 instances is
+ * cheap. A list that has been returned is never mutated.
  */
 class Candidates {
   readonly loads = new Loads();
@@ -502,7 +533,7 @@ class Candidates {
     return this.#instances;
   }
 
-  /** In the order of joining. */
+  /** Replaces the instance list, which must be in registration order. */
   replace(instances: readonly Instance[]): void {
     const difference = differenceOf(this.#instances, instances);
     const { start, before, after } = difference;
@@ -516,7 +547,7 @@ class Candidates {
     this.loads.retain(difference);
   }
 
-  /** As the book has them now. */
+  /** Returns the candidates with their current health and slow-start weights applied. */
   judgedBy(
     health: Health,
     nowMs: number,

@@ -1,7 +1,8 @@
 /**
- * How the calls of this client went since it said so last, instance by instance, and what it tells a member of them every ten
- * seconds, or sooner when a new version fails. Invariant: a call is told once or never: what was handed to a stream is not told again, whatever becomes of that, and
- * what no stream takes waits for the next time.
+ * Collects this client's per-instance call statistics and reports them to a member every ten
+ * seconds, or sooner if the new version of a split fails. Invariant: each call is reported at most
+ * once. A report that was handed to a stream is never resent, and statistics that could not be sent
+ * wait for the next report.
  */
 import type { CallReport } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
@@ -22,26 +23,34 @@ type Report = Outgoing<CallReport>;
 
 export interface Called {
   readonly service: string;
-  /** The share of users under which the calls were made; empty: the service is not split. */
+  /**
+   * The seed and weight of the traffic split under which the calls were made, or empty if there was
+   * none.
+   */
   readonly split: string;
-  /** To the new version of a split service. */
+  /** True if the calls went to the new version of a traffic split. */
   readonly isNew: boolean;
-  /** Empty: of several. */
+  /** Instance ID, or empty if the entry aggregates several instances. */
   readonly id: string;
-  /** Counted in by whoever makes the calls. */
+  /** The histogram, which the load balancer keeps updating until it is reported. */
   readonly times: CallTimes;
 }
 
 export interface CallBookHost {
   readonly time: Time;
-  /** Asks for the report only when it can be sent now; false: it cannot. */
+  /**
+   * Sends a report if a stream can take it now, calling `buildReport` only in that case. Returns
+   * whether it was sent.
+   */
   tell(report: () => Report): boolean;
 }
 
 export class CallBook {
   readonly #host: CallBookHost;
   readonly #alarm: Alarm;
-  /** Each with a call at least, but for one that is just being counted. */
+  /**
+   * Unreported entries. Each has at least one call, except one whose first call is being recorded.
+   */
   #called: readonly Called[] = [];
   #recent: Called[] = [];
   readonly #soon = new Ration(CALL_REPORT_MS, CALL_REPORTS_SOON_MAX);
@@ -52,13 +61,19 @@ export class CallBook {
     this.#alarm = new Alarm(host.time, () => this.#ring());
   }
 
-  /** The first call to an instance since the last report is about to be counted in `times`, and more will be. */
+  /**
+   * Tracks an instance's statistics for the next report. Called just before its first call since
+   * the last report is recorded.
+   */
   begin(called: Called): void {
     if (this.#recent.length === 0) this.#alarm.by(this.#host.time.nowMs() + CALL_REPORT_MS);
     this.#recent.push(called);
   }
 
-  /** A new version has failed. */
+  /**
+   * Schedules an early report, subject to a rate limit. Called when the new version of a split
+   * fails a call.
+   */
   hurry(): void {
     const nowMs = this.#host.time.nowMs();
     if (this.#isHurried || !this.#soon.takes(nowMs)) return;
@@ -66,7 +81,7 @@ export class CallBook {
     this.#alarm.by(nowMs + CALL_REPORT_SOON_MS);
   }
 
-  /** Tells what is left, if somebody listens. */
+  /** Stops the timer and sends any remaining statistics if a stream is available. */
   close(): void {
     this.#alarm.stop();
     this.#tell();
@@ -91,10 +106,16 @@ export class CallBook {
   }
 }
 
-/** What instances have of a report that does not hold all of them; the rest is for sums by service. */
+/**
+ * Fraction of an overfull report that is used for per-instance rows. The rest is for per-service
+ * totals.
+ */
 const SHARE_OF_INSTANCES = 3 / 4;
 
-/** Empties what it has told. `left`: found no room. */
+/**
+ * Builds a report and clears the histograms that it includes. `remaining` holds the entries that
+ * did not fit.
+ */
 function reportOf(called: readonly Called[]): { report: Report; left: readonly Called[] } {
   const sorted = busiestFirst(called);
   const whole = new Page();
@@ -117,12 +138,15 @@ function busiestFirst(called: readonly Called[]): Called[] {
   return [...called].sort((a, b) => b.times.count - a.times.count);
 }
 
-/** A service, and the share of one that is split, stand once in a report. */
+/**
+ * Returns the grouping key of an entry. Each combination of service and split appears once in a
+ * report.
+ */
 function groupOf({ service, split }: Called): string {
   return `${service} ${split}`;
 }
 
-/** Empties what it has summed. */
+/** Merges entries into per-service totals and clears the source histograms. */
 function byService(called: readonly Called[]): readonly Called[] {
   const sums = new Map<string, Called>();
   for (const one of called) {
@@ -135,13 +159,15 @@ function byService(called: readonly Called[]): readonly Called[] {
   return [...sums.values()];
 }
 
-/** A report that fills up. */
+/** Builds one report within the row and byte limits. */
 class Page {
   readonly #groups = new Map<string, Called[]>();
   #rows = 0;
   #bytes = 0;
 
-  /** False: it would be more than this share of a report. */
+  /**
+   * Adds an entry, or returns false if the report would then exceed `fraction` of its size limits.
+   */
   takes(called: Called, share: number): boolean {
     const { service, split } = called;
     const group = groupOf(called);
@@ -168,14 +194,14 @@ class Page {
   }
 }
 
-/** A tag, and the length of a message of less than two megabytes. */
+/** Size of a protobuf field tag plus the length prefix of a message under 2 MB. */
 const HEAD_BYTES = 4;
 
 function textBytes(text: string): number {
   return 2 * HEAD_BYTES + Buffer.byteLength(text);
 }
 
-/** On the wire, or a little more. */
+/** Returns an upper bound on the encoded size of an entry. */
 function bytesOf({ id, times: { failures, clientErrors, sumUs, maxUs, steps } }: Called): number {
   const numbers = [failures, clientErrors, sumUs, maxUs, ...steps];
   return numbers.reduce((sum, each) => sum + numberBytes(each), textBytes(id) + 4 * HEAD_BYTES);

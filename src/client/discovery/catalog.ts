@@ -1,4 +1,7 @@
-/** The catalog of services as a client asks for it: single calls, lists put together from their pages, and the roll as a feed of events. */
+/**
+ * Client-side catalog operations: registration requests, paginated listing of services and
+ * instances, and the instance event stream.
+ */
 
 import type { RollChange } from '../../catalog/changes.js';
 import { RollView } from '../../catalog/service-view.js';
@@ -38,7 +41,10 @@ export function planRegister(
   return plan({ body, isWrite: true, bytes: bytesOf(spec), read: readRegister });
 }
 
-/** `drainWaitMs`: of one that drains, how long its callers need to hear of it. 0: it does not. */
+/**
+ * Plans an instance update. The result's `drainWaitMs` is how long clients need to be notified that
+ * the instance is draining, or 0 if it is not draining.
+ */
 export function planUpdate(spec: InstanceSpec, incarnation: number) {
   const body = { updateInstance: { instance: registerMessage(spec), incarnation } };
   const read = (response: OperationResponse) => {
@@ -50,11 +56,14 @@ export function planUpdate(spec: InstanceSpec, incarnation: number) {
 export interface Deregister {
   readonly service: string;
   readonly id: string;
-  /** 0: whatever claim stands. */
+  /** Deregister only this incarnation. 0 matches any incarnation. */
   readonly incarnation: number;
-  /** Without a session it may remove what others registered. */
+  /**
+   * Whether to send the request in the session. Outside a session it can remove instances that
+   * other clients registered.
+   */
   readonly inSession: boolean;
-  /** Set: an operator does it, and it is in the audit. */
+  /** If set, the request is recorded in the audit log as an action of this operator. */
   readonly actor?: string;
   readonly reason?: string;
 }
@@ -89,7 +98,7 @@ function readDone(response: OperationResponse): number {
 export interface ReadHost {
   readonly connection: Connection;
   readonly time: Time;
-  /** For calls that name none. */
+  /** Default timeout for calls that do not set their own. */
   readonly timeoutMs: number;
 }
 
@@ -125,8 +134,8 @@ export async function readInstances(
 }
 
 /**
- * All pages of a list, which have one deadline and are of one history: what was read while another cluster took the place of the first
- * is read again. They are not of one revision: changes between them show.
+ * Reads all pages of a list under one deadline. If the cluster epoch changes in between, it starts
+ * over. Pages are read at different revisions, so they can reflect concurrent changes.
  */
 async function readPages<Page extends { readonly nextAfter: string }>(
   { connection, time, ...host }: ReadHost,
@@ -147,7 +156,10 @@ async function readPages<Page extends { readonly nextAfter: string }>(
   }
 }
 
-/** Bounded like every watch: a reader that is too slow is shown the differences, marked, and goes on. */
+/**
+ * Streams the instance events of a service. As with any watch the buffer is bounded: a slow
+ * consumer gets the differences as resync events and then continues.
+ */
 export function followRoll(
   host: { readonly time: Time; watch(path: string, signal: AbortSignal): TreeWatch },
   service: string,
@@ -161,7 +173,10 @@ export function followRoll(
   }, signal);
 }
 
-/** After a gap: what differs, marked, and then the whole list, marked. */
+/**
+ * Converts a watch event to instance events. After a gap, emits the differences and then the full
+ * list, all flagged as a resync.
+ */
 export function rollEvents(
   view: RollView,
   event: api.WatchEvent,
@@ -186,7 +201,7 @@ export function rollEvents(
   }
 }
 
-/** Of one revision: the last says nothing of others. */
+/** Converts the changes of one revision to events, setting `more` on all but the last. */
 function withMore(changes: readonly RollChange[], time: number): api.InstanceEvent[] {
   return changes.map((change, i) => {
     const event = { ...change, time, resync: false };

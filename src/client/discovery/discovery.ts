@@ -1,6 +1,7 @@
 /**
- * A live view of one service in memory, and picks from it that cost no network. What is known of the
- * service and how far that can be trusted is `service-cache.ts`; here is who is picked from it, and who follows it.
+ * The `Discovery` implementation: a live in-memory view of one service, from which picks need no
+ * network round trip. `service-cache.ts` maintains the instance list and its freshness; this file
+ * adds load balancing and listeners.
  */
 import { isRoutable } from '../../catalog/routing.js';
 import { SILENT } from '../../catalog/service-view.js';
@@ -28,12 +29,12 @@ import { type KnownHost, KnownRoll } from './service-cache.js';
 
 export interface DiscoveryHost extends KnownHost {
   readonly random: Random;
-  /** Where this process runs; empty: it does not say. */
+  /** The zone that this process runs in, or empty if it is not configured. */
   readonly zone: string;
   readonly caller: () => number;
   readonly calls: Pick<CallBook, 'begin' | 'hurry'>;
   closed(discovery: api.Discovery): void;
-  /** Of what was waited for in vain. */
+  /** Creates the error for a wait that timed out. */
   readonly late: (what: string) => RollcallError;
 }
 
@@ -45,7 +46,10 @@ export class ServiceDiscovery implements api.Discovery {
   readonly #options: api.DiscoverOptions;
   readonly #balancing: Balancing;
   readonly #healthListeners = new Set<(event: api.HealthEvent) => void>();
-  /** Since instances were handed to the balancing: many views are followed and never picked from. */
+  /**
+   * True if the instance list has changed since it was passed to the load balancer. The update is
+   * lazy, because many views are watched but never picked from.
+   */
   #isChanged = false;
 
   constructor(host: DiscoveryHost, service: string, options: api.DiscoverOptions) {
@@ -243,7 +247,8 @@ function whyNone({ instances: known, state }: api.InstanceSet): string {
       ? 'no instance is known, and no leader has confirmed that lately'
       : 'no instance is registered';
   const states = new Set(known.map(({ state }) => state));
-  // With one that is UP, it is the caller's own conditions that leave nobody.
+  // If an instance is UP, the pick's own options excluded everything, so the states are not worth
+  // listing.
   const shown = known.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
   return `none of ${known.length} known instances can be used${shown}`;
 }
@@ -253,17 +258,20 @@ function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
   return isThere && instances.filter(isHealthy).length >= min;
 }
 
-/** Nothing comes of waiting, or not before somebody changes the rules. */
+/**
+ * Returns true if waiting is pointless, because the view is closed or is blocked until the access
+ * rules change.
+ */
 function isInVain({ state, error }: api.InstanceSet): boolean {
   return state === 'CLOSED' || error !== undefined;
 }
 
-/** Of one service: nobody balances its calls in so many ways. */
+/** Number of open views of one service above which a leak is likely. */
 const VIEWS_EXPECTED_MAX = 100;
 
 /**
- * The views of one client that are not closed. One made for each request is a leak that shows in nothing but memory, and in
- * work at each change: it is told once, with the place that makes them.
+ * Tracks a client's open discovery views to detect leaks. Creating a view per request shows up only
+ * as memory use and extra work on each change, so this warns once, with the call site.
  */
 export class OpenViews {
   readonly #warn: Aloud;
@@ -275,7 +283,10 @@ export class OpenViews {
     this.#warn = warn;
   }
 
-  /** `opener`: the function that its user has called. */
+  /**
+   * Adds a view. `sdkFunction` is the SDK function that the application called, used to find the
+   * call site.
+   */
   add(view: api.Discovery, opener: (...args: never) => unknown): void {
     this.#views.add(view);
     const count = this.#count(view, 1);

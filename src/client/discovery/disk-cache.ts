@@ -1,7 +1,7 @@
 /**
- * Keeps the last known list of every view of a client on disk. Invariants: one write at a time, of one
- * service no more often than every few seconds; nothing replaces what is newer; nobody waits for a disk, and
- * no trouble with one is more than a line in the log.
+ * Disk cache for the last known instance list of each discovery view. Invariants: one write runs at
+ * a time; each service is written at most every few seconds; a newer file is never overwritten by
+ * an older list; callers never wait for the disk; and disk errors are only logged.
  */
 import { createHash } from 'node:crypto';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -27,16 +27,19 @@ import type * as api from '../types.js';
 export interface KeeperHost {
   readonly time: Time;
   readonly log: api.ClientLogger;
-  /** To which this client belongs; empty: it is not known yet. */
+  /** Returns the client's cluster epoch, or an empty string if it is not known yet. */
   history(): api.ClusterEpoch;
 }
 
 const WRITE_EVERY_MS = 5_000;
-/** With nothing new: the file says when its list was last known to be current. */
+/**
+ * Interval at which an unchanged list is rewritten, because the file records when the list was last
+ * known to be current.
+ */
 const REFRESH_MS = 300_000;
-/** After a write that failed. */
+/** Delay before the next write after a failed one. */
 const RETRY_MS = 60_000;
-/** A client that closes waits no longer for its disk. */
+/** Maximum time that closing the client waits for pending disk writes. */
 const CLOSE_MS = 2_000;
 
 export function keepRolls(folder: string | undefined, host: KeeperHost): RollKeeper | undefined {
@@ -50,10 +53,13 @@ export class RollKeeper implements SavedRolls {
   readonly #alarm: Alarm;
   readonly #refresh: Alarm;
   #writing: Promise<void> | undefined;
-  /** It was told, and nothing has gone well since. */
+  /**
+   * True if a write failure was logged and no write has succeeded since. Suppresses repeated
+   * warnings.
+   */
   #isFailing = false;
   #tidyAtMs = 0;
-  /** It closes: what there is to write is written now. */
+  /** True while closing, when pending lists are written without delay. */
   #isHurried = false;
   #isClosed = false;
 
@@ -75,7 +81,7 @@ export class RollKeeper implements SavedRolls {
     };
   }
 
-  /** What is known now is written, if the disk takes it in time. */
+  /** Flushes all lists to disk, waiting at most CLOSE_TIMEOUT_MS. */
   async close(): Promise<void> {
     this.#isHurried = true;
     for (const place of this.#places) this.#note(place);
@@ -118,7 +124,7 @@ export class RollKeeper implements SavedRolls {
     this.#refresh.by(this.#host.time.nowMs() + REFRESH_MS);
   }
 
-  /** Written once more, and let go. */
+  /** Schedules a final write of the entry, after which it is removed. */
   #end(place: KeptRoll): void {
     const last = place.take();
     place.take = () => last;
@@ -169,7 +175,7 @@ export class RollKeeper implements SavedRolls {
     await this.#files.tidy(time.wallMs());
   }
 
-  /** Than what another process has written meanwhile. */
+  /** Returns true if another process has since written a newer list to the same file. */
   async #isOlder(place: KeptRoll, roll: SavedRoll): Promise<boolean> {
     if ((await this.#files.stamp(place)) === place.stamp) return false;
     const { roll: found } = (await this.#files.read(place)) ?? {};
@@ -182,24 +188,30 @@ interface KeptRoll extends SavedSubject {
   isDirty: boolean;
   isEnded?: boolean;
   notBeforeMs: number;
-  /** Of the file as it was last written here. */
+  /** Fingerprint of the file after this process last wrote it. */
   stamp: string | undefined;
 }
 
-/** Revisions of one history can be compared; of two, only times that have come. */
+/**
+ * Returns true if list `a` is newer than `b`. Within one cluster epoch, revisions decide. Otherwise
+ * timestamps decide, ignoring those in the future.
+ */
 function isNewer(a: SavedRoll, b: SavedRoll, wallMs: number): boolean {
   const isComparable = a.clusterEpoch !== '' && a.clusterEpoch === b.clusterEpoch;
   if (isComparable && a.revision !== b.revision) return a.revision > b.revision;
   return a.currentAt > b.currentAt && a.currentAt <= wallMs;
 }
 
-/**
- * Saved lists as files of one folder: a reader finds the old one or the new one, whoever writes and whenever
- * power goes. Work is done in turns. Refuses what is too large, both ways; rejects as the file system does.
- */
+/** Age after which a temporary file is considered abandoned and deleted. */
 const UNFINISHED_MS_MAX = 3_600_000;
 const TOO_LARGE = `it has more than ${SAVED_ROLL_BYTES_MAX} bytes`;
 
+/**
+ * Stores cached instance lists as files in one directory. Writes are atomic: a reader sees the old
+ * or the new file, even with concurrent writers or a power loss. Work is split across event-loop
+ * iterations. Oversized files are rejected on both read and write, and file system errors are
+ * propagated.
+ */
 export class RollFiles {
   readonly #folder: string;
 
@@ -207,7 +219,7 @@ export class RollFiles {
     this.#folder = folder;
   }
 
-  /** undefined: there is none. */
+  /** Reads and decodes a cache file. Returns undefined if it does not exist. */
   async read(subject: SavedSubject): Promise<DecodedRoll | undefined> {
     const path = this.path(subject);
     const found = await maybe(stat(path));
@@ -222,7 +234,7 @@ export class RollFiles {
     }
   }
 
-  /** Durable when it resolves. */
+  /** Writes a cache file atomically. The data is durable when the promise resolves. */
   async write(subject: SavedSubject, roll: SavedRoll): Promise<void> {
     await makeDirectory(this.#folder, PRIVATE_FOLDER);
     await writeWhole(this.path(subject), PRIVATE_FILE, async (file) => {
@@ -235,13 +247,19 @@ export class RollFiles {
     });
   }
 
-  /** Which writing of it stands there: another one, another text; empty: none. */
+  /**
+   * Returns a fingerprint that changes whenever the file is rewritten, or an empty string if the
+   * file does not exist.
+   */
   async stamp(subject: SavedSubject): Promise<string> {
     const found = await maybe(stat(this.path(subject)));
     return found === undefined ? '' : `${found.ino} ${found.mtimeMs} ${found.size}`;
   }
 
-  /** What was left by writers that died, and the oldest lists where there are too many. */
+  /**
+   * Deletes temporary files left by crashed writers, and the oldest cache files if there are too
+   * many.
+   */
   async tidy(nowMs: number): Promise<void> {
     const names = await readdir(this.#folder);
     for (const name of names.filter((each) => UNFINISHED.test(each))) {
@@ -285,10 +303,13 @@ async function maybe<T>(asked: Promise<T>): Promise<T | undefined> {
 const READABLE_MAX = 60;
 const DIGEST_CHARS = 16;
 const NAME = /\.[0-9a-f]{16}\.roll$/;
-/** What a writer that died has left. */
+/** Matches temporary files, which a crashed writer may leave behind. */
 const UNFINISHED = /\.[0-9a-f]{16}\.roll\.unfinished-[0-9a-f-]+$/;
 
-/** For people to the left, for sure to the right: file systems differ in letters and case. */
+/**
+ * Returns the cache file name: a readable prefix plus a hash. The hash makes it unique, because
+ * file systems differ in allowed characters and case sensitivity.
+ */
 export function fileName({ service, filter }: SavedSubject): string {
   const readable = service.toLowerCase().replace(/[^a-z0-9-]+/g, '_');
   const whole = `${service}\n${filterText(filter)}`;
@@ -305,16 +326,17 @@ const HEADER = `rollcall saved roll ${VERSION}\n`;
 const HEADER_BYTES_MAX = 64;
 const TRAILER = /^sha256 ([0-9a-f]{64})\n$/;
 const TRAILER_BYTES = 'sha256 \n'.length + 64;
-/** About two milliseconds of work. */
+/** Number of instances per chunk, which is about two milliseconds of work. */
 const PIECE_INSTANCES = 100;
 const PIECE_BYTES = 1024 * 1024;
 const NEWLINE = 10;
 const TAB = 9;
 
 /**
- * The text of a saved list: a line that says what it is, a line of facts, a line an instance, and the
- * checksum of all that. It comes and is taken in pieces, so that a long list is not one long turn. Invariant:
- * what `encodeRoll` did not write whole, for this subject, is refused with a reason, and never throws.
+ * Encodes a cache file: a format line, a metadata line, one line per instance, and a checksum of
+ * all of them. Encoding and decoding work in chunks, so that a long list does not block the event
+ * loop. Invariant: the decoder never throws, and rejects with a reason anything but a complete file
+ * for the same service and filter.
  */
 export function* encodeRoll(subject: SavedSubject, roll: SavedRoll): Generator<Buffer, undefined> {
   const hash = createHash('sha256');
@@ -330,7 +352,7 @@ export function* encodeRoll(subject: SavedSubject, roll: SavedRoll): Generator<B
   yield Buffer.from(`sha256 ${hash.digest('hex')}\n`);
 }
 
-/** Yields between pieces of work. */
+/** Decodes a cache file, yielding between chunks so that the caller can release the event loop. */
 export function* decodeRoll(
   subject: SavedSubject,
   bytes: Buffer,
@@ -395,7 +417,7 @@ function rollOf(facts: JsonObject, instances: readonly Instance[]): SavedRoll | 
   return { clusterEpoch, revision, currentAt, settings, instances };
 }
 
-/** As a node would hold them, so that what is new in settings is kept here too. */
+/** Parses settings with the codec for settings nodes, so that newly added fields are cached too. */
 function settingsOf(value: unknown): api.ServiceSettingsView | undefined {
   const { version, revision } = (value ?? {}) as JsonObject;
   const settings = decodeSettings(Buffer.from(JSON.stringify(value ?? null)));
@@ -403,7 +425,10 @@ function settingsOf(value: unknown): api.ServiceSettingsView | undefined {
   return { ...settings, version, revision };
 }
 
-/** What the node of an instance would hold, a tab, and what the tree knows of that node: neither has a tab in it. */
+/**
+ * Encodes an instance as its node data, a tab, and its node metadata as JSON. Neither part contains
+ * a tab.
+ */
 function encodeLine(instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
   const { suspect, restored } = instance;
@@ -453,14 +478,16 @@ function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/** A list as it was last known. */
+/** The last known instance list of a service, as stored in the disk cache. */
 export interface SavedRoll extends api.InstanceList {
   readonly settings: api.ServiceSettingsView;
-  /** When it was last known to be current: milliseconds since 1970, this machine's clock. */
+  /**
+   * Time at which the list was last known to be current, in Unix milliseconds by the local clock.
+   */
   readonly currentAt: number;
 }
 
-/** Whose list a file holds. */
+/** Identifies a cached list by service and filter. */
 export interface SavedSubject {
   readonly service: string;
   readonly filter?: api.InstanceFilter | undefined;
@@ -470,11 +497,14 @@ export interface SavedRolls {
   open(asked: SavedSubject & { readonly take: () => SavedRoll | undefined }): SavedPlace;
 }
 
-/** The place of one view's list. Nothing here throws, rejects or blocks: trouble is logged. */
+/**
+ * Handle for one view's entry in the disk cache. Its methods never throw, reject or block; errors
+ * are logged.
+ */
 export interface SavedPlace {
   load(): Promise<SavedRoll | undefined>;
-  /** There is something new: it is taken within seconds. */
+  /** Marks the list as changed. It is written within a few seconds. */
   note(): void;
-  /** The view ends: it is taken now, for the last time. */
+  /** Captures the list for a final write, because the view is closing. */
   end(): void;
 }

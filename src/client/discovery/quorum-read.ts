@@ -1,11 +1,14 @@
-/** A question to the quorum, one at a time, asked again every second until an answer is taken or nobody asks. */
+/**
+ * Runs a linearizable (quorum) read, one at a time. It retries every second until a result is
+ * accepted or the read is no longer needed.
+ */
 import type { Cancel, Time } from '../../lib/environment.js';
 
 export interface QuorumReadHost<T> {
   readonly time: Time;
-  /** Linearizable. */
+  /** Performs the linearizable read. */
   read(): Promise<T>;
-  /** Whether that settles it. */
+  /** Handles a result. Returns true to accept it, or false to read again. */
   answered(found: T): boolean;
   isWanted(): boolean;
 }
@@ -16,14 +19,17 @@ export class QuorumRead<T> {
   readonly #host: QuorumReadHost<T>;
   #isAsking = false;
   #cancel: Cancel | undefined;
-  /** What was asked before it was stopped has no answer. */
+  /** Incremented by `stop`, so that the results of earlier reads are ignored. */
   #round = 0;
 
   constructor(host: QuorumReadHost<T>) {
     this.#host = host;
   }
 
-  /** `afterMs`: somebody may still come. */
+  /**
+   * Starts a read unless one is pending. `afterMs` delays it, for example to give instances time to
+   * register.
+   */
   ask(afterMs = 0): void {
     if (this.#isAsking) return;
     this.#isAsking = true;

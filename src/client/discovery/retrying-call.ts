@@ -1,6 +1,7 @@
 /**
- * One call to an instance of a service: picked, accounted, under a deadline, and tried again on another instance where
- * that is safe: when the connection was refused, or when the caller says that it may be done twice.
+ * Implements `Discovery.run`: picks an instance, calls it under a deadline and records the result.
+ * It retries on another instance when that is safe: the connection was refused, or the caller
+ * declared the call idempotent.
  */
 
 import type { Cancel, Time } from '../../lib/environment.js';
@@ -21,17 +22,23 @@ import { aborted } from '../core/operation.js';
 import { check, checkOptions, checkSignal, checkTimeout, checkWork } from '../core/validate.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
 
-/** Before a call is tried again for which its caller had no descriptor or port: others have to end first. Longer each time. */
+/**
+ * Base delay before retrying a call that failed because this process ran out of file descriptors or
+ * ports. It is multiplied by the attempt number.
+ */
 const LIMITED_PAUSE_MS = 50;
 
-/** The call to make, on the instance that was picked. */
+/** The function that makes the call to the picked instance. */
 export type RunFunction<T> = (instance: Instance, context: RunContext) => Promise<T>;
 export interface RunHost {
-  /** Counts the call, and takes what is repeated from the budget. */
+  /** Picks an instance and counts the call. A repeated call is charged to the retry budget. */
   readonly acquire: (options: AcquireOptions) => PickHandle;
   readonly maxAttempts: number;
   readonly time: Time;
-  /** Ids at the same address and port, its own included: who is refused by one is refused by all. */
+  /**
+   * Returns the IDs of all instances at the same address and port, including this one. If one
+   * refuses a connection, all of them will.
+   */
   readonly sharing?: (instance: Instance) => readonly string[];
 }
 
@@ -61,7 +68,7 @@ class Call<T> {
   readonly #options: RunOptions<T>;
   readonly #limit: Limit;
   readonly #exclude: string[];
-  /** Attempts that have reached nobody. */
+  /** Number of attempts that failed with a refused connection. */
   #refused = 0;
 
   constructor(host: RunHost, fn: RunFunction<T>, options: RunOptions<T>) {
@@ -69,7 +76,7 @@ class Call<T> {
     this.#fn = fn;
     this.#options = options;
     this.#exclude = [...(options.exclude ?? [])];
-    // Last: it is released by `run`.
+    // Create the deadline last, because only `run` releases it and nothing may throw in between.
     this.#limit = new Limit(host.time, options);
   }
 
@@ -113,14 +120,20 @@ class Call<T> {
     }
   }
 
-  /** What the caller does to a call, or lacks for it, is not the instance's fault, unless its time was up. */
+  /**
+   * Classifies a failed attempt. Cancellation by the caller and local resource limits do not count
+   * against the instance, but a timeout does.
+   */
   #judge(error: unknown): CallResult {
     if (this.#limit.wasGivenUp) return 'cancelled';
     if (this.#limit.signal.aborted) return 'error';
     return resultOf(error, this.#options.isFailure);
   }
 
-  /** Where to try again; undefined when it must not be, or when there is nowhere. */
+  /**
+   * Picks the instance for a retry. Returns undefined if the call must not be retried or no
+   * instance is left.
+   */
   async #another(
     instance: Instance,
     { error, result }: { readonly error: unknown; readonly result: CallResult },
@@ -142,12 +155,15 @@ class Call<T> {
       if (isLimited) await pause(this.#host.time, LIMITED_PAUSE_MS * attempt, this.#limit.signal);
       return this.#acquire(attempt + 1, !isUnsent);
     } catch {
-      // The first failure says more than "nothing left to pick".
+      // Let the caller see the original failure, which is more useful than "no instance left".
       return undefined;
     }
   }
 
-  /** What was refused has reached nobody: to ask another is no load on top. */
+  /**
+   * Picks an instance for an attempt. `repeated` is false after a refused connection, which added
+   * no load and so does not use the retry budget.
+   */
   #acquire(attempt: number, repeated = false): PickHandle {
     this.#limit.signal.throwIfAborted();
     const { key, role, tags } = this.#options;
@@ -167,18 +183,21 @@ function report(picked: PickHandle, classify: () => CallResult): CallResult {
   }
 }
 
-/** What throws at once, or answers without a promise, is like what does so later. */
+/** Calls `fn` and turns a synchronous throw or return value into a promise. */
 async function call<T>(fn: RunFunction<T>, instance: Instance, context: RunContext): Promise<T> {
   return fn(instance, context);
 }
 
-/** The caller's signal and the deadline in one; linked by hand and unlinked when the call has ended. */
+/**
+ * Combines the caller's abort signal and a timeout into one signal. Call `release` when the call
+ * ends to remove the listener and the timer.
+ */
 class Limit {
   readonly #controller = new AbortController();
   readonly #onAbort: () => void;
   readonly #unlisten: (() => void) | undefined;
   readonly #cancel: Cancel | undefined;
-  /** By the caller, not by a deadline, whoever set it. */
+  /** True if the caller cancelled the call, as opposed to any timeout expiring. */
   wasGivenUp = false;
 
   constructor(time: Time, { signal, timeoutMs }: Pick<RunOptions, 'signal' | 'timeoutMs'>) {
@@ -201,7 +220,10 @@ class Limit {
     return this.#controller.signal;
   }
 
-  /** Ends with the limit, even when the call does not heed its signal. */
+  /**
+   * Settles with `promise`, or rejects when the deadline aborts, even if the call ignores its
+   * signal.
+   */
   race<T>(called: Promise<T>): Promise<T> {
     const { signal } = this.#controller;
     return new Promise((resolve, reject) => {
@@ -219,14 +241,15 @@ class Limit {
   }
 }
 
-/** By so much late, it was this process that stood still. */
+/** A timer that fires this much too late indicates that the process was paused. */
 const LATE_MS = 20;
-/** For reading what came meanwhile. */
+/** Maximum extra time after a process pause to read responses that arrived during it. */
 const READ_MS_MAX = 100;
 
 /**
- * Timers ring before sockets are read: without a wait, a process that stood still for longer than its deadlines would
- * take every answer that lies there for a timeout, and every instance for sick.
+ * Starts a deadline timer that tolerates process pauses. Timers run before sockets are read, so
+ * after a long pause every buffered response would otherwise count as a timeout and every instance
+ * as unhealthy.
  */
 function startDeadline(time: Time, ms: number, end: () => void): Cancel {
   const dueMs = time.nowMs() + ms;

@@ -1,6 +1,7 @@
 /**
- * What is known of one service: list, revision, settings, state, age. It keeps the last known instances through every loss of
- * connection; what they rest on is decided in `next`. Who is picked from the list is not its business.
+ * Client-side cache of one service: its instance list, revision, settings, freshness state and age.
+ * It keeps the last known instances through any loss of connection. `reduceCacheState` decides
+ * which source the list comes from. Load balancing is done elsewhere.
  */
 import type { RollChange } from '../../catalog/changes.js';
 import { isSameCluster, isSameHistory } from '../../catalog/epoch-compare.js';
@@ -21,48 +22,60 @@ import { QuorumRead } from './quorum-read.js';
 
 export interface KnownHost {
   readonly time: Time;
-  /** The node and everything below it. */
+  /** Watches the node at `path` and all of its descendants. */
   watch(path: string, signal: AbortSignal | undefined): TreeWatch;
-  /** Linearizable. */
+  /** Reads the service's instances with a linearizable read. */
   read(service: string): Promise<api.InstanceList>;
   readonly log: api.ClientLogger;
-  /** Where last known instances are kept on disk, if they are. */
+  /** The disk cache for last known instances, if one is configured. */
   readonly saved?: SavedRolls | undefined;
 }
 
-/** Told before those who follow the sets. */
+/** Internal listener of the cache. It is notified before the subscribers of `snapshots`. */
 export interface KnownListener {
   settings(settings: api.ServiceSettingsView): void;
-  /** The list is another one. */
+  /** Called when the instance list has changed. */
   instances(): void;
   ended(): void;
 }
 
-/** Those of an older file may have been replaced long ago: what came back with a backup is better at once. */
+/**
+ * Maximum age of a disk-cached list that may override a restored backup. Instances in an older list
+ * may have been replaced long ago.
+ */
 const SAVED_AGE_MS_MAX = 600_000;
-/** Servers that live register with another cluster in this time: only then is it asked whether there is nobody. */
+/**
+ * Time for live servers to re-register with a replacement cluster. Only after it does the cache ask
+ * the quorum to confirm an empty list.
+ */
 const REGISTER_AGAIN_MS = 3_000;
 
 export class KnownRoll {
-  /** Changes with the list and with the state; closed at the end. */
+  /**
+   * The published instance list and state. It updates when either changes, and closes with the
+   * cache.
+   */
   readonly sets: StateCell<api.InstanceSet>;
   readonly #service: string;
   readonly #host: KnownHost;
   readonly #listener: KnownListener;
-  /** As members have told it. */
+  /** The service's nodes as received from the watch. */
   readonly #nodes: ServiceNodes;
   readonly #view: RollView;
   readonly #watch: TreeWatch;
-  /** Whether there is nobody. */
+  /** The quorum read that confirms that the service has no instances. */
   readonly #question: QuorumRead<api.InstanceList>;
   readonly #place: SavedPlace | undefined;
   #settings: api.ServiceSettingsView = SILENT;
-  /** Those in force when the set was shown last: who follows it may go by them, too. */
+  /**
+   * The settings at the time of the last published snapshot. Subscribers may depend on them, so a
+   * change publishes a new snapshot.
+   */
   #shownSettings = this.#settings;
   #known: Known = NOTHING_KNOWN;
-  /** When the view was last known to be current. */
+  /** Time at which the list was last known to be current. */
   #currentAtMs: number;
-  /** Why it ended by itself. */
+  /** The error that ended the watch, if it failed. */
   failure: RollcallError | undefined;
   readonly #lockedOut: LockedOut;
 
@@ -132,7 +145,7 @@ export class KnownRoll {
     this.#known = next(this.#known, news);
   }
 
-  /** What is shown stays, and turns STALE by its age. */
+  /** Handles a permission error. The cached list is kept and becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
     if (this.#lockedOut.problem !== undefined || this.#known.isClosed) return;
     this.#lockedOut.heed(error);
@@ -140,7 +153,8 @@ export class KnownRoll {
   }
 
   #onEvent(event: api.WatchEvent): void {
-    // It is let in. That nobody leads says nothing of that.
+    // Any event but `stale` proves that access is granted. `stale` only means that there is no
+    // leader.
     if (event.type !== 'stale') this.#lockedOut.over();
     switch (event.type) {
       case 'snapshot':
@@ -175,7 +189,10 @@ export class KnownRoll {
     this.sets.set(this.#set());
   }
 
-  /** A list that a gap left empty is not shown before it was confirmed. */
+  /**
+   * Handles a snapshot. If it empties a non-empty list, the empty list is not published until a
+   * quorum read confirms it.
+   */
   #onSnapshot(event: api.WatchEvent & { readonly type: 'snapshot' }): void {
     const { clusterEpoch } = this.#believed;
     const isOther = !isSameCluster(clusterEpoch, event.clusterEpoch);
@@ -190,8 +207,9 @@ export class KnownRoll {
   }
 
   /**
-   * Whether the cluster came back lately from a backup, or from a member that knew less, so that what was shown before
-   * corrects it. `history`: of that.
+   * Returns true if the cluster was recently restored from a backup or from a lagging member, so
+   * that the pre-restore list takes precedence for a while. `previousEpoch` is the cluster epoch of
+   * the published list.
    */
   #isCorrected(history: string | undefined): boolean {
     const isSame = isSameHistory(history, this.#view.clusterEpoch);
@@ -214,13 +232,19 @@ export class KnownRoll {
     return true;
   }
 
-  /** The view's revision when nobody is left in it of all who are shown: they are still shown until that is confirmed. */
+  /**
+   * The watch's revision if it reports no instances while the published list has some; otherwise
+   * undefined. Those stay published until the empty list is confirmed.
+   */
   get #nobodyAt(): api.RevisionNumber | undefined {
     const isNobody = this.#view.instances.length === 0;
     return isNobody && this.instances.length > 0 ? this.#view.revision : undefined;
   }
 
-  /** The member has not come as far as the saved list: it has just started. */
+  /**
+   * Returns true if the member is behind the disk-cached list, typically because it has just
+   * started.
+   */
   #isBehind({ revision, clusterEpoch }: SavedRoll): boolean {
     return isSameHistory(this.#view.clusterEpoch, clusterEpoch) && this.#view.revision < revision;
   }
@@ -238,7 +262,7 @@ export class KnownRoll {
     this.#heed(this.#nodes.settings);
   }
 
-  /** From now on the view counts. */
+  /** Switches the source of the published list to the watch. */
   #retire(): void {
     this.#learn({ type: 'told', nobodyAt: this.#nobodyAt });
   }
@@ -256,7 +280,10 @@ export class KnownRoll {
     this.#show();
   }
 
-  /** Those of a saved list stay in force as long as it does. */
+  /**
+   * Applies the settings from the watch, unless the disk-cached list and its settings are still in
+   * use.
+   */
   #learnSettings(): void {
     if (this.#known.ground.type !== 'saved') this.#heed(this.#nodes.settings);
   }
@@ -267,7 +294,10 @@ export class KnownRoll {
     this.#place?.note();
   }
 
-  /** What it says counts only while the view is still empty; the watch knows of what came after. */
+  /**
+   * Handles the result of the confirming quorum read. It applies only while the list is still
+   * empty, because the watch has newer data otherwise.
+   */
   #onRead(list: api.InstanceList): boolean {
     if (this.#known.isClosed || !this.#isEmpty) return true;
     const { instances, revision, clusterEpoch } = list;
@@ -306,7 +336,7 @@ export class KnownRoll {
     return this.#known.ground.type !== 'restored' && this.#view.instances.length === 0;
   }
 
-  /** What the list rests on, whatever the state. */
+  /** The instance list from the current source, regardless of its freshness. */
   get #believed(): api.InstanceList {
     const { ground } = this.#known;
     if (ground.type === 'saved') return ground.roll;
@@ -324,14 +354,18 @@ export class KnownRoll {
     return { instances, revision, clusterEpoch, state, ...(problem && { error: problem }) };
   }
 
-  /** Nothing of what is doubted: the file keeps what was there before. */
+  /**
+   * Returns the list to write to the disk cache. Returns undefined for an unconfirmed empty or
+   * restored list, so that the file keeps its previous contents.
+   */
   #kept(): SavedRoll | undefined {
     const { type } = this.#known.ground;
     const isEmpty = this.#view.instances.length === 0 && type !== 'confirmed';
     const isDoubtful = isEmpty || type === 'restored';
     if (!this.#isByMembers || isDoubtful) return undefined;
     const { instances, revision, clusterEpoch } = this.#view;
-    // Whole, as the file wants it; never later than it was.
+    // The file format requires an integer. Round down, so that the list never appears newer than it
+    // is.
     const currentAt = Math.floor(this.#host.time.wallMs() - this.ageMs);
     return { instances, revision, clusterEpoch, currentAt, settings: this.#settings };
   }
@@ -351,38 +385,53 @@ export class KnownRoll {
   }
 }
 
-/** What the list that is shown rests on. */
+/** The source of the published instance list. */
 export type Ground =
-  /** Neither a member nor a file has said anything. */
+  /** No data has been loaded yet, from either a member or the disk cache. */
   | { readonly type: 'nothing' }
-  /** A file, until a member knows as much, or follows a leader: one that has just started is behind. */
+  /**
+   * The disk cache. It is used until a member has caught up with it or confirms a leader, because a
+   * member that has just started may be behind.
+   */
   | { readonly type: 'saved'; readonly roll: SavedRoll }
-  /** What members say. */
+  /** The live watch on a member. */
   | { readonly type: 'view' }
-  /** Members say since this revision that there is nobody; until a read confirms it, what was shown stays. */
+  /**
+   * The watch has reported an empty list since this revision. The previous list stays published
+   * until a quorum read confirms that.
+   */
   | { readonly type: 'doubted'; readonly at: RevisionNumber }
-  /** A linearizable read has found what members say: nobody. */
+  /** A linearizable read has confirmed that the service has no instances. */
   | { readonly type: 'confirmed' }
-  /** What members say came back from a backup: what was shown before corrects it for a while. */
+  /**
+   * The cluster was restored from a backup. The pre-restore list corrects the watch's data for a
+   * while.
+   */
   | { readonly type: 'restored'; readonly before: ListBeforeRestore };
 
 export interface Known {
   readonly ground: Ground;
-  /** The watch says that nobody leads; only the watch takes it back. */
+  /** True if the watch has reported that there is no leader. Only a `live` event clears it. */
   readonly isStale: boolean;
-  /** A member has followed a leader. */
+  /** True once the watch has received a leader confirmation. */
   readonly isVouched: boolean;
   readonly isClosed: boolean;
 }
 
 export type News =
-  /** The disk was read. `isBehind`: members have not come as far as this list. */
+  /**
+   * The disk cache was loaded. `isBehind` is true if the member has not reached the cached list's
+   * revision.
+   */
   | { readonly type: 'saved'; readonly roll: SavedRoll; readonly isBehind: boolean }
-  /** From now on it counts what members say. `nobodyAt`: that all who are shown are gone, as of this revision. */
+  /**
+   * The watch becomes the source. `emptiedAt` is the revision at which it reported all published
+   * instances gone, if it did.
+   */
   | { readonly type: 'told'; readonly nobodyAt: RevisionNumber | undefined }
-  /** Somebody is on the roll, or is held. */
+  /** The list has at least one instance, either registered or retained from before a restore. */
   | { readonly type: 'somebody' }
-  /** A linearizable read was answered. */
+  /** A linearizable read has completed. */
   | { readonly type: 'read'; readonly isNobody: boolean }
   | { readonly type: 'restored'; readonly before: ListBeforeRestore }
   | { readonly type: 'live' | 'stale' | 'closed' };
@@ -396,7 +445,10 @@ export const NOTHING_KNOWN: Known = {
   isClosed: false,
 };
 
-/** Pure. N > 0 becomes 0 only by leaves in the log, or when a linearizable read has confirmed it. */
+/**
+ * Returns the next cache state. Invariant: a non-empty list becomes empty only through committed
+ * leave events or after confirmation by a linearizable read.
+ */
 export function next(known: Known, news: News): Known {
   const { ground } = known;
   if (known.isClosed) return known;
@@ -425,7 +477,10 @@ export function next(known: Known, news: News): Known {
   }
 }
 
-/** A member that knows as much, or follows a leader, was faster than the disk. */
+/**
+ * Returns true if the disk-cached list arrived too late: a member that has caught up with it, or
+ * has a leader, responded first.
+ */
 function isLate({ ground, isVouched }: Known, isBehind: boolean): boolean {
   if (isVouched || ground.type === 'confirmed') return true;
   return ground.type !== 'nothing' && !isBehind;
@@ -443,24 +498,30 @@ export function stateOf({ ground, isStale, isClosed }: Known): DiscoveryState {
 }
 
 /**
- * The list that a caller had when its cluster came back from a backup: for a minute it is better than what the backup
- * says. Invariant: who claims a place since is shown as he says, and who is taken off the roll by somebody's word is not
- * shown any more; whom only the backup knows is not shown either.
+ * The list that a client had when its cluster was restored from a backup. For one minute it is more
+ * accurate than the backup. Invariant: instances that have registered since are shown as
+ * registered, explicitly deregistered ones are removed, and instances known only from the backup
+ * are hidden.
  */
 export class ListBeforeRestore {
-  /** Instances of which nothing was heard since. */
+  /** Pre-restore instances that have neither re-registered nor been deregistered since. */
   readonly #left: Map<string, Instance>;
   readonly #cancel: Cancel;
   #roll: readonly Instance[] | undefined;
   #list: readonly Instance[] = [];
 
-  /** `over`: from now on the roll is believed. */
+  /**
+   * `onExpire` is called when the pre-restore list expires and the catalog becomes authoritative.
+   */
   constructor(instances: readonly Instance[], time: Time, over: () => void) {
     this.#left = new Map(instances.map((instance) => [instance.id, instance]));
     this.#cancel = time.after(RESTORED_SESSION_MS, over);
   }
 
-  /** In the order of joining; the same array as long as the roll is the same. */
+  /**
+   * Merges the pre-restore list with the current catalog instances, in registration order. Returns
+   * the same array while the input is unchanged.
+   */
   correctedBy(roll: readonly Instance[]): readonly Instance[] {
     if (roll === this.#roll) return this.#list;
     this.#roll = roll;
@@ -472,7 +533,9 @@ export class ListBeforeRestore {
     return this.#list;
   }
 
-  /** Called before the list without them is shown. */
+  /**
+   * Removes explicitly deregistered instances. Must be called before the updated list is published.
+   */
   heed(changes: readonly RollChange[]): void {
     for (const change of changes)
       if (change.type === 'leave' && change.reason !== 'restored')

@@ -1,8 +1,13 @@
 /**
- * A circuit breaker, of one instance or of a whole service. CLOSED: calls pass and are counted. OPEN: none passes
- * until its time is up, which doubles at each return, with jitter. HALF_OPEN: a few at once find out; as many
- * successes close it, one failure opens it again. What began before it was half open is counted no more: those
- * calls tell of the time before. Pure: time and randomness are handed in.
+ * Circuit breaker for one instance or a whole service.
+ *
+ * - CLOSED: calls pass and are counted.
+ * - OPEN: calls are blocked for a period that doubles, with jitter, each time the breaker reopens.
+ * - HALF_OPEN: a few concurrent probe calls pass. That many successes close the breaker, and one
+ *   failure reopens it.
+ *
+ * Calls that started before the breaker became half-open are ignored, because they reflect the
+ * earlier state. Time and randomness are injected.
  */
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import type { Random } from '../../lib/environment.js';
@@ -10,7 +15,10 @@ import type { BreakerState } from '../api/balancing.js';
 import type { BreakerTerms } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
 
-/** What a call says; one that was cancelled says nothing (`cancel`). */
+/**
+ * Result of a call, as counted by a circuit breaker. Cancelled calls are not counted (see
+ * `cancel`).
+ */
 export type CallResult = 'ok' | 'error';
 
 export interface BreakerChange {
@@ -23,7 +31,10 @@ const FAILURES = 1;
 const SLOW = 2;
 const KINDS = 3;
 
-/** Two readings of one clock subtracted from a third do not quite give the first. */
+/**
+ * Tolerance for floating-point error when a call's start time is recomputed from its end time and
+ * latency.
+ */
 export const ROUNDING_MS = 1;
 
 export class Breaker {
@@ -32,13 +43,13 @@ export class Breaker {
   state: BreakerState = 'CLOSED';
   #counts: SlidingCounts;
   #failuresInRow = 0;
-  /** Openings since it last stayed closed for long. */
+  /** Number of times that the breaker has opened since it last stayed closed for a long time. */
   #openings = 0;
   #openUntilMs = 0;
   #closedAtMs = Number.NEGATIVE_INFINITY;
-  /** Calls that began earlier are of the time before. */
+  /** Calls that started before this time are ignored. */
   #countsFromMs = Number.NEGATIVE_INFINITY;
-  /** When each probe that is out began; at most `probes`. */
+  /** Start times of the in-flight probe calls, at most `probes` of them. */
   #probes: number[] = [];
   #successes = 0;
 
@@ -48,12 +59,15 @@ export class Breaker {
     this.#counts = new SlidingCounts(KINDS, terms.windowMs);
   }
 
-  /** Anything but closed. */
+  /** True if the breaker is open or half-open. */
   get isTurned(): boolean {
     return this.state !== 'CLOSED';
   }
 
-  /** Its state and its backoff stay; the window starts over when its length is another. */
+  /**
+   * Applies a new configuration. The state and backoff are kept; the window is reset if its length
+   * changes.
+   */
   retune(terms: BreakerTerms): void {
     if (terms.windowMs !== this.#terms.windowMs) {
       this.#counts = new SlidingCounts(KINDS, terms.windowMs);
@@ -61,7 +75,7 @@ export class Breaker {
     this.#terms = terms;
   }
 
-  /** Whether the call may be made; if so, `end` or `cancel` follows. */
+  /** Returns true if a call may proceed. The caller must then call `end` or `cancel`. */
   begin(nowMs: number): boolean {
     if (this.state !== 'HALF_OPEN') return this.state === 'CLOSED';
     const { probes, openMs } = this.#terms;
@@ -71,7 +85,10 @@ export class Breaker {
     return true;
   }
 
-  /** `latencyMs`: since its `begin`, by the clock of `nowMs`. */
+  /**
+   * Records a call's result and returns the state change, if any. `latencyMs` is the time since
+   * `begin`, on the same clock as `nowMs`.
+   */
   end(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     const beganMs = nowMs - latencyMs;
     if (this.state === 'OPEN' || this.#isOfBefore(beganMs)) return undefined;
@@ -80,12 +97,12 @@ export class Breaker {
     return this.#probed(result, latencyMs, nowMs);
   }
 
-  /** The call said nothing: as if it had not been made. */
+  /** Releases a cancelled call without counting it. */
   cancel(latencyMs: number, nowMs: number): void {
     this.#giveBack(nowMs - latencyMs);
   }
 
-  /** Half open, when its time is up. */
+  /** Moves an open breaker to half-open once its open period has elapsed. */
   pass(nowMs: number): BreakerChange | undefined {
     if (this.state !== 'OPEN' || nowMs < this.#openUntilMs) return undefined;
     this.state = 'HALF_OPEN';
@@ -95,12 +112,12 @@ export class Breaker {
     return { state: 'HALF_OPEN', reason: `${this.#terms.probes} calls at once test it` };
   }
 
-  /** When `pass` has something to do; Infinity: nothing. */
+  /** Returns when `tick` must next be called, or Infinity if nothing is scheduled. */
   nextDueMs(): number {
     return this.state === 'OPEN' ? this.#openUntilMs : Number.POSITIVE_INFINITY;
   }
 
-  // ---- Closed ----
+  // ---- Closed state ----
 
   #count(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     const isSlow = latencyMs >= this.#terms.slowMs;
@@ -135,7 +152,7 @@ export class Breaker {
     return undefined;
   }
 
-  // ---- Half open ----
+  // ---- Half-open state ----
 
   #probed(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     if (result === 'error') return this.#open('a test call failed', nowMs);
@@ -153,12 +170,15 @@ export class Breaker {
     if (place >= 0) this.#probes.splice(place, 1);
   }
 
-  /** Probes that never end must not keep their places for ever. */
+  /**
+   * Frees the slots of probes that started before `cutoffMs`, so that hung probes do not block new
+   * ones forever.
+   */
   #giveUp(beforeMs: number): void {
     this.#probes = this.#probes.filter((beganMs) => beganMs > beforeMs);
   }
 
-  // ---- Turning ----
+  // ---- State transitions ----
 
   #open(reason: string, nowMs: number): BreakerChange {
     const { openMs, maxOpenMs } = this.#terms;
@@ -185,15 +205,15 @@ function describeShare(percent: number, calls: number, what: string): string {
   return `${Math.round(percent)} % of ${calls} calls ${what}`;
 }
 
-/** Something that can have a breaker; it is made at the first call. */
+/** An object that can own a circuit breaker, which is created on its first call. */
 interface Guarded {
   breaker: Breaker | undefined;
 }
 
-/** `guarded` undefined: the service's. */
+/** Callback for breaker state changes. `holder` is undefined for the service-wide breaker. */
 type Turned<T extends Guarded> = (guarded: T | undefined, change: BreakerChange) => void;
 
-/** What is undefined is off. */
+/** Configuration of the per-instance and service-wide breakers. An undefined one is disabled. */
 interface BreakersTerms {
   readonly breaker: BreakerTerms | undefined;
   readonly serviceBreaker: BreakerTerms | undefined;
@@ -203,8 +223,9 @@ const NEVER_MS = Number.POSITIVE_INFINITY;
 const SWITCHED_OFF: BreakerChange = { state: 'CLOSED', reason: 'breakers are off' };
 
 /**
- * The breakers of one view: that of the service, where it is asked for, and one of each instance that was called. A call has to pass both;
- * who is let go by one and refused by the other has not been anywhere. What turns is told to whoever keeps the book.
+ * The circuit breakers of one discovery view: an optional service-wide breaker, and one for each
+ * instance that has been called. A call must pass both; if one admits it and the other rejects it,
+ * neither counts it. State changes are reported through a callback.
  */
 export class Breakers<T extends Guarded> {
   #terms: BreakersTerms;
@@ -224,8 +245,9 @@ export class Breakers<T extends Guarded> {
   }
 
   /**
-   * Whether the call may be made. Who is picked although its own breaker is open, as in a panic, is let go, and that
-   * call is not counted; in a panic one that tries out lets more go than its probes.
+   * Returns true if the call may proceed. A call to an instance whose own breaker is open, as in
+   * panic mode, is allowed but not counted. In panic mode a half-open breaker also admits more
+   * calls than its probe limit.
    */
   begin(guarded: T, nowMs: number, isPanic: boolean): boolean {
     const service = this.#service.breaker;
@@ -247,18 +269,21 @@ export class Breakers<T extends Guarded> {
     this.#service.breaker?.cancel(latencyMs, nowMs);
   }
 
-  /** `open`: those whose own may be. */
+  /**
+   * Advances the timers of the service-wide breaker and of `openHolders`, whose breakers may be
+   * open.
+   */
   pass(open: Iterable<T>, nowMs: number): void {
     for (const each of [this.#service, ...open]) this.#tell(each, each.breaker?.pass(nowMs));
   }
 
-  /** Infinity: nothing is due. */
+  /** Returns when the next open breaker becomes half-open, or Infinity if none is open. */
   nextDueMs(open: Iterable<T>): number {
     const dues = [this.#service, ...open].map(({ breaker }) => breaker?.nextDueMs() ?? NEVER_MS);
     return dues.reduce((a, b) => Math.min(a, b));
   }
 
-  /** States stay; without terms there are none. */
+  /** Applies a new configuration. Breakers keep their state, and disabled ones are removed. */
   retune(terms: BreakersTerms, all: Iterable<T>): void {
     this.#terms = terms;
     for (const guarded of all) this.#retune(guarded, terms.breaker);

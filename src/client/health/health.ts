@@ -1,8 +1,11 @@
 /**
- * The book of one view: who is left out, who warms up, what may be called now. Calls go in by `begin` and `end`,
- * lists by `retain`, time by `pass`; changes are told at once. Pure: time and randomness are handed in. Invariant:
- * `#out` holds exactly the listed instances that are ejected or whose breaker is open, `#onTrial` those whose breaker is
- * half open.
+ * Passive health tracking for one discovery view: outlier ejection, circuit breakers, concurrency
+ * limits and slow start. Calls are reported through `begin` and `end`, instance lists through
+ * `setInstances`, and time through `tick`. Changes are reported synchronously. Time and randomness
+ * are injected.
+ *
+ * Invariant: `#unusable` holds exactly the listed instances that are ejected or have an open
+ * breaker, and `#halfOpen` those with a half-open breaker.
  */
 import { assert } from '../../lib/assert.js';
 import type { Random } from '../../lib/environment.js';
@@ -20,12 +23,18 @@ export type HealthTerms = Pick<
 
 export type HealthChange = Pick<HealthEvent, 'id' | 'type' | 'reason'>;
 
-/** `busy`: as many are under way as may be. `open`: a breaker does not let it pass. */
+/**
+ * Admission decision for a call. `go`: allowed. `busy`: a concurrency limit is reached. `open`: a
+ * circuit breaker blocks it.
+ */
 export type Admission = 'go' | 'busy' | 'open';
 
 export type HealthState = Pick<InstanceHealth, 'breaker' | 'ejectedForMs' | 'slowStartFactor'>;
 
-/** Between two passes, so that thousands that are due one after the other are looked at together. */
+/**
+ * Minimum interval between ticks, so that thousands of nearly simultaneous timers are handled in
+ * one batch.
+ */
 const PASS_GAP_MS = 20;
 const NEVER_MS = Number.POSITIVE_INFINITY;
 
@@ -41,13 +50,16 @@ export class Health {
   readonly #warmth: Warmth;
   #ejections: Ejections<InstanceRecord> | undefined;
   readonly #breakers: Breakers<InstanceRecord>;
-  /** The latest list; undefined before the first. */
+  /** The latest instance list, or undefined before the first one. */
   #instances: readonly Instance[] | undefined;
   #upCount = 0;
   #underWay = 0;
-  /** Rises whenever `isUsable`, `isOnTrial` or `slowStartFactor` may answer otherwise than before. */
+  /**
+   * Incremented whenever the result of `isUsable`, `isHalfOpen` or `getSlowStartFactor` may have
+   * changed.
+   */
   version = 0;
-  /** No later than anything that is due, but for warmth. */
+  /** Lower bound on the time of the next scheduled transition, excluding slow start. */
   #dueMs = NEVER_MS;
 
   constructor(terms: HealthTerms, random: Random, tell: (change: HealthChange) => void) {
@@ -62,21 +74,23 @@ export class Health {
     return this.#breakers.serviceState;
   }
 
-  /** Neither ejected nor shut off. */
+  /** Returns true if the instance is neither ejected nor blocked by an open circuit breaker. */
   isUsable(id: string): boolean {
     if (this.#out.size === 0) return true;
     const record = this.#records.get(id);
     return record === undefined || !this.#out.has(record);
   }
 
-  /** Its breaker lets some calls through to find out whether it is well. */
+  /** Returns true if the instance's circuit breaker is half-open and lets probe calls through. */
   isOnTrial(id: string): boolean {
     if (this.#onTrial.size === 0) return false;
     const record = this.#records.get(id);
     return record !== undefined && this.#onTrial.has(record);
   }
 
-  /** 0.1…1, of its own weight. */
+  /**
+   * Returns the fraction of the instance's weight that applies during slow start, from 0.1 to 1.
+   */
   slowStartFactor(id: string, nowMs: number): number {
     return this.#warmth.of(id, nowMs);
   }
@@ -93,8 +107,9 @@ export class Health {
   // ---- Calls ----
 
   /**
-   * `active`: requests under way to it. After `go`, `end` follows, once; after anything else it must not.
-   * `isPanic`: nobody better is left, so the instance's own breaker is not heeded.
+   * Decides whether to admit a call. `active` is the instance's number of in-flight requests. If
+   * the result is `go`, the caller must call `end` exactly once; otherwise it must not. In panic
+   * mode, the instance's own breaker is ignored.
    */
   begin(id: string, active: number, nowMs: number, isPanic = false): Admission {
     if (this.#isFull(active)) return 'busy';
@@ -105,7 +120,10 @@ export class Health {
     return 'go';
   }
 
-  /** `latencyMs`: since `begin`, by the clock of `nowMs`: it tells what began before a change of state. */
+  /**
+   * Records the end of a call. `latencyMs` is the time since `begin` on the same clock as `nowMs`;
+   * it identifies calls that started before a state change.
+   */
   end(id: string, result: 'ok' | 'error' | 'cancelled', latencyMs: number, nowMs: number): void {
     const record = this.#records.get(id);
     assert(record !== undefined && record.underWay > 0, 'a call ends that was not let go');
@@ -123,9 +141,12 @@ export class Health {
     if (!(beganMs < record.inSinceMs)) this.#judge(record, result === 'error', nowMs);
   }
 
-  // ---- Time ----
+  // ---- Timers ----
 
-  /** Does what is due: readmissions, half-open, sweeps, steps of warmth. */
+  /**
+   * Runs all due transitions: readmissions, half-opening breakers, outlier sweeps and slow-start
+   * steps.
+   */
   pass(nowMs: number): void {
     if (this.#warmth.pass(nowMs)) this.version++;
     if (nowMs < this.#dueMs) return;
@@ -137,14 +158,17 @@ export class Health {
     this.#dueBy(Math.max(this.#earliestMs(), nowMs + PASS_GAP_MS));
   }
 
-  /** Infinity: nothing. */
+  /** Returns when `tick` must next be called, or Infinity if nothing is scheduled. */
   nextDueMs(): number {
     return Math.min(this.#dueMs, this.#warmth.nextDueMs());
   }
 
-  // ---- Lists and terms ----
+  // ---- Instance list and configuration ----
 
-  /** `instances`: the routable ones, each id once. Slow start skips those of the first list. */
+  /**
+   * Sets the routable instances, which must have unique IDs. Instances in the first list skip slow
+   * start.
+   */
   retain(instances: readonly Instance[], nowMs: number): void {
     const isFirst = this.#instances === undefined;
     const difference = differenceOf(this.#instances ?? [], instances);
@@ -158,7 +182,7 @@ export class Health {
     this.version++;
   }
 
-  /** What is known stays, as far as it still means something. */
+  /** Applies a new configuration, keeping all health state that is still meaningful. */
   retune(terms: HealthTerms, nowMs: number): void {
     this.#terms = terms;
     this.#warmth.retune(terms.slowStartMs);
@@ -176,7 +200,7 @@ export class Health {
     return active >= limits.maxRequests || this.#underWay >= limits.maxServiceRequests;
   }
 
-  // ---- Findings ----
+  // ---- Ejections and breaker changes ----
 
   #judge(record: InstanceRecord, isError: boolean, nowMs: number): void {
     if (this.#ejections === undefined) return;
@@ -198,7 +222,7 @@ export class Health {
     }
   }
 
-  /** `record` undefined: the service's. */
+  /** Handles a circuit breaker state change. `record` is undefined for the service-wide breaker. */
   #turned(record: InstanceRecord | undefined, { state, reason }: BreakerChange): void {
     if (record !== undefined) this.#mark(record);
     this.#dueBy(this.#breakers.nextDueMs(record === undefined ? [] : [record]));
@@ -227,7 +251,7 @@ export class Health {
     return Math.min(ejectionsMs, this.#breakers.nextDueMs(this.#out));
   }
 
-  // ---- Another server, another list, other terms ----
+  // ---- Resetting state after a takeover, list change or reconfiguration ----
 
   #renew(record: InstanceRecord, nowMs: number): void {
     const { isOut, breaker } = record;
@@ -259,21 +283,24 @@ export class Health {
   }
 }
 
-/** Envoy's least. */
+/** Minimum slow-start weight factor, the same as in Envoy. */
 const WARMTH_MIN = 0.1;
-/** Between two changes of weights while somebody warms up: twenty steps within ten seconds look smooth. */
+/**
+ * Interval between weight updates during slow start. Twenty steps in ten seconds give a smooth
+ * ramp.
+ */
 const STEP_MS = 500;
 
 /**
- * Slow start: a newcomer's share rises from a tenth to all of its own. Who becomes UP is a newcomer, and so is the
- * server that took over an id. Pure: time is handed in. Invariant: only instances that are UP warm up, and none
- * when that is off.
+ * Slow start: ramps a new instance from 10% to 100% of its weight. An instance is new when it
+ * becomes UP or when another server takes over its ID. Invariant: only UP instances are ramping,
+ * and none if slow start is disabled.
  */
 class Warmth {
   #slowStartMs: number;
-  /** Since when. */
+  /** Start time of the ramp for each instance in slow start, by ID. */
   readonly #warming = new Map<string, number>();
-  /** Of the latest list. */
+  /** Number of instances in the latest list. */
   #upCount = 0;
   #nextStepMs = Number.POSITIVE_INFINITY;
 
@@ -281,7 +308,10 @@ class Warmth {
     this.#slowStartMs = slowStartMs;
   }
 
-  /** Who is there when it is turned on is warm. */
+  /**
+   * Sets the slow-start window. Instances that already exist when it is enabled keep their full
+   * weight.
+   */
   retune(slowStartMs: number): void {
     this.#slowStartMs = slowStartMs;
     if (slowStartMs > 0) return;
@@ -289,7 +319,7 @@ class Warmth {
     this.#arm(Number.POSITIVE_INFINITY);
   }
 
-  /** `upCount`: of all there are now. */
+  /** Applies a list change. `upCount` is the new total number of instances. */
   retain({ before, after }: Difference, upCount: number, nowMs: number): void {
     this.#upCount = upCount;
     if (this.#slowStartMs === 0) return;
@@ -303,7 +333,10 @@ class Warmth {
     this.#arm(Math.min(this.#nextStepMs, nowMs + STEP_MS));
   }
 
-  /** 0.1…1. Where all are new nobody is spared: 1. */
+  /**
+   * Returns the instance's weight factor, from 0.1 to 1. If all instances are new, none is
+   * throttled and the factor is 1.
+   */
   of(id: string, nowMs: number): number {
     if (this.#warming.size === 0 || this.#warming.size >= this.#upCount) return 1;
     const sinceMs = this.#warming.get(id);
@@ -311,7 +344,7 @@ class Warmth {
     return Math.min(1, Math.max(WARMTH_MIN, (nowMs - sinceMs) / this.#slowStartMs));
   }
 
-  /** Whether weights are another step further. */
+  /** Advances the ramp if a step is due. Returns true if weights have changed. */
   pass(nowMs: number): boolean {
     if (nowMs < this.#nextStepMs) return false;
     for (const [id, sinceMs] of this.#warming) {
@@ -331,13 +364,17 @@ class Warmth {
 }
 
 /**
- * What a view knows of single instances: a record made at the first call, not at the join, and forgotten when the
- * instance is gone and its last call over. Invariant: each record's instance is listed or has calls under way.
+ * Health state of one instance. A record is created on the first call rather than at registration,
+ * and removed once the instance is gone and its last call has ended. Invariant: every record's
+ * instance is listed or has in-flight calls.
  */
 export interface InstanceRecord extends Track {
   readonly id: string;
   isListed: boolean;
-  /** Since when another server has the id: calls that began before went to the former. */
+  /**
+   * Time at which the current server took over the ID. Calls that started earlier went to its
+   * predecessor.
+   */
   sinceMs: number;
   underWay: number;
   breaker: Breaker | undefined;
@@ -354,7 +391,10 @@ export class Records {
     return this.#byId.values();
   }
 
-  /** Whoever is called for the first time was picked, so it is listed and UP. */
+  /**
+   * Returns the instance's record, creating it if necessary. A newly called instance was just
+   * picked, so it is listed and UP.
+   */
   take(id: string, nowMs: number): InstanceRecord {
     const known = this.#byId.get(id);
     if (known !== undefined) return known;
@@ -370,13 +410,18 @@ export class Records {
     return record;
   }
 
-  /** A call is over. */
+  /**
+   * Ends an in-flight call, and deletes the record if it was the last call to an unlisted instance.
+   */
   release(record: InstanceRecord): void {
     record.underWay--;
     if (record.underWay === 0 && !record.isListed) this.#byId.delete(record.id);
   }
 
-  /** `instances`: all there are, of which `difference` tells what is new. `renewed`: another server has the id now. */
+  /**
+   * Applies a list change. Returns the records whose ID another server took over (`replaced`) and
+   * those that left the list (`removed`).
+   */
   retain(instances: readonly Instance[], { before, after }: Difference) {
     const gone = byId(before);
     const renewed: InstanceRecord[] = [];
@@ -390,7 +435,7 @@ export class Records {
       if (former !== undefined && !isSameServer(instance, former)) renewed.push(record);
     }
     const lost = this.#lose(gone.keys());
-    // Somebody may have been called after it had left.
+    // A call may have created a record for an instance that had already left the list.
     if (this.#byId.size > instances.length) lost.push(...this.#lose(this.#strangers(instances)));
     return { renewed, lost };
   }
@@ -415,7 +460,7 @@ export class Records {
   }
 }
 
-/** Nothing that was known of the former server holds of this one. */
+/** Resets a record, because the health of the previous server says nothing about its successor. */
 function renew(record: InstanceRecord, nowMs: number): void {
   const { isUp } = record;
   Object.assign(record, createTrack(nowMs), { isUp, sinceMs: nowMs, breaker: undefined });

@@ -1,15 +1,21 @@
 /**
- * How one list of instances differs from the one before it, where most are the same objects in the same places: what
- * both begin and end with is passed over, so that a change among twenty thousand costs comparisons and no look-ups.
+ * Diffs two instance lists that share most objects at the same positions. It skips the common
+ * prefix and suffix, so that one change among 20,000 instances costs only reference comparisons and
+ * no lookups.
  */
 import type { Instance } from '../../model/instance.js';
 
 export interface Difference {
-  /** Where both begin, in either list. */
+  /** Index at which the differing range starts, the same in both lists. */
   readonly start: number;
-  /** Left, changed, or between others that did; an instance that is in both lists may be here and in `after`. */
+  /**
+   * The differing range of the old list: instances that left or changed, and any between them. An
+   * unchanged instance may appear both here and in `after`.
+   */
   readonly before: readonly Instance[];
-  /** Joined, changed, or between. */
+  /**
+   * The differing range of the new list: instances that joined or changed, and any between them.
+   */
   readonly after: readonly Instance[];
 }
 
@@ -30,7 +36,10 @@ export function byId(instances: readonly Instance[]): Map<string, Instance> {
   return new Map(instances.map((instance) => [instance.id, instance]));
 }
 
-/** Neither left and come back, nor taken over by another process. */
+/**
+ * Returns true if both are the same registration: it has neither left and rejoined nor been taken
+ * over by another process.
+ */
 export function isSameServer(a: Instance, b: Instance | undefined): boolean {
   if (a.createRevision !== b?.createRevision || a.incarnation !== b.incarnation) return false;
   return a.cluster === b.cluster;

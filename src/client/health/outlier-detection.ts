@@ -1,23 +1,32 @@
 /**
- * Whom to leave out for a while, by comparing the instances of a service with each other and by their errors in a
- * row: Envoy's outlier detection. Invariant: of the instances that are UP never more are out than `outMax` says, so
- * never all. Pure: time is handed in.
+ * Outlier detection, as in Envoy: temporarily ejects instances that have consecutive errors or a
+ * poor success rate compared with the others. Invariant: the number of ejected UP instances never
+ * exceeds `getMaxEjected`, so at least one always remains. Time is injected.
  */
 import type { EjectionTerms } from '../balancers/config.js';
 
-/** What is known of one instance for this. */
+/** Outlier detection state of one instance. */
 export interface Track {
-  /** Of the list: only those that are UP are compared, and counted as out. */
+  /**
+   * True if the instance is UP in the current list. Only such instances are compared and count
+   * toward the ejection limit.
+   */
   isUp: boolean;
   errorsInRow: number;
-  /** Since the last sweep. */
+  /** Number of calls since the last sweep. `errors` covers the same period. */
   calls: number;
   errors: number;
   isOut: boolean;
   outUntilMs: number;
-  /** Ejections, as far as sweeps without one have not made up for them. */
+  /**
+   * Ejection time multiplier. It increases with each ejection and decreases for each sweep interval
+   * without one.
+   */
   times: number;
-  /** Since when it is in; calls that began before tell of the time before. */
+  /**
+   * Time at which the instance was added or last readmitted. Calls that started earlier are
+   * ignored.
+   */
   inSinceMs: number;
 }
 
@@ -39,7 +48,10 @@ export function createTrack(nowMs: number): Track {
   };
 }
 
-/** How many of so many may be out at once: the share, or one; and one always stays. */
+/**
+ * Returns how many instances may be ejected at once: `maxPercent` of them, at least one, but never
+ * all.
+ */
 export function outMax(instances: number, maxPercent: number): number {
   const share = Math.max(1, Math.floor((instances * maxPercent) / 100));
   return Math.max(0, Math.min(share, instances - 1));
@@ -48,23 +60,26 @@ export function outMax(instances: number, maxPercent: number): number {
 export class Ejections<T extends Track> {
   #terms: EjectionTerms;
   readonly #out = new Set<T>();
-  /** Of `#out`, those that are UP. */
+  /** Number of ejected instances that are UP. */
   #upOut = 0;
   #instances = 0;
-  /** Infinity: nothing was called since the last one. */
+  /** Time of the next sweep, or Infinity if there has been no call since the last one. */
   sweepAtMs = Number.POSITIVE_INFINITY;
 
   constructor(terms: EjectionTerms) {
     this.#terms = terms;
   }
 
-  /** `resize` follows, and the next call arms the next sweep. */
+  /**
+   * Applies a new configuration. The caller must call `resize` afterwards; the next recorded call
+   * schedules a sweep.
+   */
   retune(terms: EjectionTerms): void {
     this.#terms = terms;
     this.sweepAtMs = Number.POSITIVE_INFINITY;
   }
 
-  /** The end of a call; why its instance has just been ejected for it, if it has. */
+  /** Records a call's result. Returns the reason if this ejected the instance. */
   end(track: T, isError: boolean, nowMs: number): string | undefined {
     if (track.isOut) return undefined;
     this.#armSweep(nowMs);
@@ -77,14 +92,14 @@ export class Ejections<T extends Track> {
     return this.#eject(track, nowMs) ? `${track.errorsInRow} errors in a row` : undefined;
   }
 
-  /** Those whose time is up; they are in again. */
+  /** Readmits and returns the instances whose ejection period has ended. */
   readmitDue(nowMs: number): T[] {
     const due = [...this.#out].filter(({ outUntilMs }) => nowMs >= outUntilMs);
     for (const track of due) this.readmit(track, nowMs);
     return due;
   }
 
-  /** When a sweep is due: those that it has ejected. */
+  /** Runs the periodic success rate sweep if it is due. Returns the instances that it ejected. */
   sweepDue(tracks: Iterable<T>, nowMs: number): Verdict<T>[] {
     if (nowMs < this.sweepAtMs) return [];
     this.sweepAtMs = Number.POSITIVE_INFINITY;
@@ -99,7 +114,10 @@ export class Ejections<T extends Track> {
     return ejected;
   }
 
-  /** So many are UP now, and who is may have changed; those that must come back for it, and are in again. */
+  /**
+   * Updates the number of UP instances. Readmits and returns the ejected instances that now exceed
+   * the ejection limit.
+   */
   resize(instances: number, nowMs: number): T[] {
     this.#instances = instances;
     const up = [...this.#out].filter(({ isUp }) => isUp);
@@ -120,12 +138,12 @@ export class Ejections<T extends Track> {
     track.errors = 0;
   }
 
-  /** The instance is gone. */
+  /** Removes an instance from the ejected set, for example because it was deregistered. */
   forget(track: T): void {
     if (this.#out.delete(track) && track.isUp) this.#upOut--;
   }
 
-  /** When something is due; Infinity: nothing. */
+  /** Returns the time of the next sweep or readmission, or Infinity if there is none. */
   nextDueMs(): number {
     let dueMs = this.sweepAtMs;
     for (const { outUntilMs } of this.#out) dueMs = Math.min(dueMs, outUntilMs);
@@ -154,8 +172,8 @@ export class Ejections<T extends Track> {
 type Counts = Readonly<Pick<Track, 'calls' | 'errors'>>;
 
 /**
- * Whose rate stands out among instances that do the same work, the worst first: by success rate against the others', or by the
- * share of its own calls that failed.
+ * Returns the outliers, worst first: instances whose success rate is far below the mean, or whose
+ * own failure rate reaches the threshold.
  */
 export function outliers<T extends Counts>(
   tracks: readonly T[],
@@ -172,7 +190,10 @@ export function outliers<T extends Counts>(
   return found;
 }
 
-/** Per cent; below it a success rate stands out. 0: none does. */
+/**
+ * Returns the success rate, in percent, below which an instance is an outlier. Returns 0 if this
+ * check is disabled.
+ */
 function leastSuccess(judged: readonly Counts[], deviations: number): number {
   if (deviations === 0) return 0;
   let sum = 0;

@@ -1,8 +1,11 @@
 /**
- * How many calls may be tried again, so that retries cannot double the load of a service that is failing: a share
- * of the calls of the last ten seconds, and a few each second on top, for callers that make few. Pure, constant
- * time. Invariant: whenever a retry is taken from that share, all that were within ten seconds fit into it; on top
- * there are no more than the rate and one second's worth allow.
+ * Retry budget, which keeps retries from multiplying the load on a failing service. It allows a
+ * percentage of the calls in the last ten seconds, plus a token bucket of a few retries per second
+ * for low-traffic clients. All operations are O(1).
+ *
+ * Invariant: whenever a retry is charged to the percentage, all such retries of the last ten
+ * seconds fit within it. Additional retries never exceed the bucket's rate plus a burst of one
+ * second.
  */
 import type { RetryTerms } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
@@ -16,9 +19,12 @@ const KINDS = 2;
 
 export class RetryBudget {
   #terms: BudgetTerms;
-  /** Retries here are those of the share, not those on top. */
+  /** Sliding counts of calls and retries. Retries paid from the token bucket are not included. */
   readonly #counts = new SlidingCounts(KINDS, WINDOW_MS);
-  /** Of those on top; refilled by `minRetries` a second, up to one second's worth. */
+  /**
+   * Token bucket for retries beyond the percentage. It refills at `minRetries` per second and holds
+   * one second's worth.
+   */
   #tokens: number;
   #filledAtMs: number | undefined;
 
@@ -32,12 +38,12 @@ export class RetryBudget {
     this.#tokens = Math.min(this.#tokens, burst(terms));
   }
 
-  /** A call begins; its retries are not calls. */
+  /** Records the start of a call. Retries must not be recorded here. */
   called(nowMs: number): void {
     this.#counts.add(CALLS, nowMs);
   }
 
-  /** Takes one retry, if there is one. */
+  /** Consumes one retry from the budget. Returns false if the budget is exhausted. */
   take(nowMs: number): boolean {
     const allowed = (this.#terms.budgetPercent * this.#counts.total(CALLS, nowMs)) / 100;
     if (this.#counts.total(RETRIES, nowMs) + 1 <= allowed) {
@@ -58,7 +64,10 @@ export class RetryBudget {
   }
 }
 
-/** A rate below one a second still comes to a whole retry. */
+/**
+ * Returns the token bucket's capacity. It is at least 1 for any positive rate, so that rates below
+ * one per second still allow a retry.
+ */
 function burst({ minRetries }: BudgetTerms): number {
   return minRetries > 0 ? Math.max(1, minRetries) : 0;
 }

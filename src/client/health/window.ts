@@ -1,7 +1,7 @@
 /**
- * How often things happened of late: counts of a few kinds over a sliding window, in ten buckets. The latest bucket
- * is still filling, so the window spans between nine tenths and all of its length. Pure, bounded, constant time.
- * Invariant: each total is the sum of its buckets.
+ * Sliding window counter for a few kinds of events, using ten buckets. The newest bucket is still
+ * filling, so the window covers 90% to 100% of its length. Memory is bounded and operations are
+ * O(1). Invariant: each total equals the sum of its buckets.
  */
 
 const BUCKETS = 10;
@@ -9,10 +9,13 @@ const BUCKETS = 10;
 export class SlidingCounts {
   readonly #kinds: number;
   readonly #bucketMs: number;
-  /** A row of kinds for each bucket; plain numbers are the smallest that are also quick. */
+  /**
+   * One row of counters per bucket, flattened. A plain number array is the most compact option that
+   * is still fast.
+   */
   readonly #counts: number[];
   readonly #totals: number[];
-  /** Number of the latest bucket since the clock began. */
+  /** Absolute index of the newest bucket, counted from the clock's origin. */
   #latest = Number.NEGATIVE_INFINITY;
 
   constructor(kinds: number, windowMs: number) {
@@ -38,7 +41,7 @@ export class SlidingCounts {
     this.#totals.fill(0);
   }
 
-  /** A clock that goes back goes on filling the latest bucket. */
+  /** Advances the window to `nowMs`. If the clock goes backward, counts go to the newest bucket. */
   #advance(nowMs: number): void {
     const bucket = Math.floor(nowMs / this.#bucketMs);
     if (!(bucket > this.#latest)) return;
@@ -47,7 +50,7 @@ export class SlidingCounts {
     this.#latest = bucket;
   }
 
-  /** What is ten buckets old makes place. */
+  /** Clears the slot of the bucket that has left the window, so that `bucket` can reuse it. */
   #drop(bucket: number): void {
     const row = this.#rowOf(bucket);
     for (let kind = 0; kind < this.#kinds; kind++) {

@@ -1,4 +1,6 @@
-/** One leader at a time: a lock whose node says what its holder wants to be known by. */
+/**
+ * Leader election recipe: a distributed lock whose node holds the value that the leader publishes.
+ */
 import { pause } from '../../lib/time/timeout.js';
 import type { RollcallError } from '../../model/errors.js';
 import { nodesByCreation, type TreeNode } from '../../model/node.js';
@@ -12,7 +14,10 @@ import { acquire, type Held, type WaitTerms } from './lock.js';
 import type { RecipeHost } from './shared-session.js';
 import { standingAt, stands } from './wait-queue.js';
 
-/** Before standing again: who removes a leader's node must not make both run in circles. */
+/**
+ * Delay before campaigning again after losing leadership. It prevents a tight loop if another
+ * client keeps deleting the leader's node.
+ */
 const AGAIN_MS = 200;
 
 export function createElection(host: RecipeHost, path: string): api.Election {
@@ -48,7 +53,8 @@ async function runElected<T>(
     const candidate = { ...terms, data: value, isLasting: true };
     const leadership = leadershipOf(await acquire(host, candidate, { signal }));
     const [end] = await Promise.allSettled([lead(leadership, fn, signal)]);
-    // Leadership that was lost is somebody else's: what came of the work since is not known to count.
+    // Return the callback's result only if leadership was not lost. Otherwise another leader may
+    // have taken over, and the work may not be valid.
     if (!leadership.signal.aborted) {
       await leadership.resign().catch((error) => {
         host.log.warn({ error }, 'giving up leadership was not confirmed');
@@ -85,7 +91,10 @@ function leadershipOf(held: Held): api.Leadership {
   };
 }
 
-/** Nobody comes to stand in front: who was first and is still there is first. */
+/**
+ * Returns the current leader. New candidates only join the back of the queue, so a first node that
+ * still exists is still the leader.
+ */
 async function readLeader(
   host: RecipeHost,
   path: string,
@@ -103,14 +112,15 @@ async function readLeader(
   }
 }
 
-/**
- * Who leads, as the watch of the line tells it: in rising order of revision, so never an old leader after
- * a newer one. A reader that is slow is shown the latest; what is kept is the line as it stands.
- */
+/** Converts the first node in the election queue to the public `Leader` type. */
 function leaderOf({ data, stat }: TreeNode): api.Leader {
   return { value: data, fencingToken: stat.createRevision };
 }
 
+/**
+ * Yields the current leader and every change, in revision order, so an old leader never follows a
+ * newer one. A slow consumer gets only the latest leader; only the current queue is kept in memory.
+ */
 export function observeLeaders(
   watched: WatchedLine,
   signal?: AbortSignal,
@@ -124,7 +134,7 @@ interface WatchedLine {
   readonly lockedOut: LockedOut;
 }
 
-/** `unknown` until the line was seen for the first time. */
+/** The first node in the election queue, or `unknown` until the first snapshot arrives. */
 type First = TreeNode | undefined | 'unknown';
 
 async function* readLeaders(
@@ -158,8 +168,9 @@ async function* readLeaders(
 }
 
 /**
- * Whether it says anything of the line. Nodes that have not changed stay the same objects; by their numbers alone those
- * of another cluster could pass for them.
+ * Applies a watch event to the queue, and returns false if the event carries no node data.
+ * Unchanged nodes keep their object identity. Data is compared too, because a node from another
+ * cluster could have the same revision numbers.
  */
 function takeEvent(line: Map<string, TreeNode>, event: api.WatchEvent): boolean {
   if (event.type === 'snapshot') {

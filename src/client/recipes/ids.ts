@@ -1,7 +1,9 @@
 /**
- * Ids that nobody has to be asked for: the time, the number of the maker, and a count. A maker's number is taken with *time in advance*:
- * a node says that no id of this number is later than so. Whoever takes the number next begins behind that, so neither a clock that is
- * set back nor a process that stood still can repeat an id. The machine's own clock is never read.
+ * Snowflake-style ID generator. Each ID combines a timestamp, a worker ID and a sequence number, so
+ * generating one needs no RPC. A worker ID is leased together with a time range: its node records
+ * an upper bound on the timestamps that may be used. The next owner starts after that bound, so
+ * neither a clock rollback nor a paused process can produce a duplicate. The local wall clock is
+ * never read.
  */
 import { hostname } from 'node:os';
 import type { Cancel, Time } from '../../lib/environment.js';
@@ -18,26 +20,34 @@ export interface IdsHost {
   readonly client: Client;
   readonly time: Time;
   readonly log: ClientLogger;
-  /** For people: who has the number. */
+  /** Human-readable name of this process, stored in the worker ID's node. */
   readonly who: string;
-  /** Taken in advance: so long ids are made without the cluster, and so long a number stays unused when its maker dies. */
+  /**
+   * Length of the leased time range. IDs can be generated for this long without the cluster, and a
+   * worker ID stays reserved for this long after its owner dies.
+   */
   readonly aheadMs: number;
-  /** Where the time of ids begins, milliseconds since 1970. */
+  /** Origin of the ID timestamps, in Unix milliseconds. */
   readonly epochMs: number;
 }
 
-/** Bits of the maker's number and of the count within a millisecond; 41 are the time's. */
+/**
+ * Bit widths of the worker ID and of the per-millisecond sequence number, by ID size. The timestamp
+ * always has 41 bits.
+ */
 const SHAPES = { 64: { maker: 10n, count: 12n }, 53: { maker: 6n, count: 6n } } as const;
-/** 41 bits of milliseconds later is September 2095. */
+/** Origin of the ID timestamps. With 41 bits of milliseconds, they last until September 2095. */
 const EPOCH_MS = Date.UTC(2026, 0);
 const AHEAD_MS = 60_000;
 const AGAIN_MS = 1_000;
-/** Others take numbers at the same time. */
+/** Maximum attempts to lease a worker ID, which can conflict with other processes. */
 const TRIES = 20;
 const ALPHABET = '0123456789abcdefghjkmnpqrstvwxyz';
 const TEXT_LENGTH = 13;
 
-/** What a node says: who has this number, and that none of its ids is later. */
+/**
+ * The JSON stored in a worker ID's node: its owner, and the latest timestamp that its IDs may have.
+ */
 interface Promised {
   readonly until: number;
   readonly who: string;
@@ -45,14 +55,17 @@ interface Promised {
 
 interface FreeNumber {
   readonly maker: number;
-  /** Of whoever had it last. */
+  /** The node left by the previous owner, or undefined if this worker ID was never used. */
   readonly node: TreeNode | undefined;
 }
 
-/** Of the node above them: the cluster that they are of, and whether it has lost nothing that was promised. */
+/**
+ * The JSON stored in the generator's parent node: its cluster epoch, and whether all leases are
+ * known to be intact (not lost in a restore).
+ */
 type Era = { readonly history: string; readonly isSafe: boolean };
 
-/** Ends the name of a history that never began anew from a backup. */
+/** Suffix of a cluster epoch that has never been through a restore. */
 const FIRST_GENERATION = '.1';
 
 interface Taken {
@@ -79,12 +92,12 @@ export async function createIds(
   return ids;
 }
 
-/** The numbers of makers, each a node. */
+/** Leases worker IDs, each of which is represented by a node. */
 class Makers {
   readonly #host: IdsHost;
   readonly #path: string;
   readonly #count: number;
-  /** By how much the leader's clock is ahead of ours, at least. */
+  /** Lower bound on the offset of the leader's clock from the local monotonic clock. */
   #aheadMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: IdsHost, name: string, count: number) {
@@ -93,23 +106,26 @@ class Makers {
     this.#count = count;
   }
 
-  /** The leader's time, never ahead of it. */
+  /** Returns an estimate of the leader's time that is never ahead of it. */
   nowMs(): number {
     return Math.floor(this.#aheadMs + this.#host.time.nowMs());
   }
 
-  /** Resolves with a number, and from when on it may be used. */
+  /**
+   * Leases a worker ID. Resolves with the lease and the first timestamp that may be used with it.
+   */
   async take(): Promise<{ readonly taken: Taken; readonly fromMs: number }> {
     const { client } = this.#host;
     for (let tries = 1; ; tries++) {
       try {
         const safeMs = await this.#safeFrom();
-        // The answer says what time it is at the leader.
+        // The write's modification time reveals the leader's clock.
         const { stat } = await client.put(childPath(this.#path, 'clock'), '');
         this.#hear(stat);
         const { nodes } = await childrenAt(client, this.#path, { withData: true });
         const free = this.#freeIn(nodes);
-        // Whoever comes at the same time has another version, and so goes for another number.
+        // Concurrent processes get different node versions, so on a retry they choose different
+        // worker IDs.
         const choice = tries === 1 ? 0 : stat.version % free.length;
         return await this.#claim(free[choice]!, safeMs);
       } catch (error) {
@@ -123,14 +139,17 @@ class Makers {
   async renew({ path, version, history, ...taken }: Taken): Promise<Taken> {
     if (this.#history !== history)
       throw new RollcallError('BAD_VERSION', `${path} is of a cluster that is gone`);
-    // Ids may have been made up to the former end: it is never taken back.
+    // Never shorten the lease, because IDs may already have been generated up to its previous end.
     const until = Math.max(taken.until, this.nowMs() + this.#host.aheadMs);
     const { stat } = await this.#host.client.set(path, this.#say(until), { version });
     this.#hear(stat);
     return { ...taken, path, history, until, version: stat.version };
   }
 
-  /** Others may have the number at once. */
+  /**
+   * Shortens the lease to the last used timestamp, so that another process can take the worker ID
+   * immediately.
+   */
   async release({ path, version }: Taken, lastMs: number): Promise<void> {
     await this.#host.client.set(path, this.#say(lastMs), { version });
   }
@@ -140,18 +159,20 @@ class Makers {
   }
 
   #hear({ modifyTime: leaderMs }: NodeStat): void {
-    // A slow answer must not set it back.
+    // Keep the maximum, so that a slow response does not move the estimate backward.
     this.#aheadMs = Math.max(this.#aheadMs, leaderMs - this.#host.time.nowMs());
   }
 
   /**
-   * After a restored backup nobody knows what was promised last, to makers that still live by that. So from the first who comes then, all
-   * begin as late as the latest promise may be.
+   * Returns the earliest timestamp that is safe to use. A restore may lose leases that running
+   * generators still rely on. The first process to notice a restore records it, and all new leases
+   * then start after the longest possible lost lease.
    */
   async #safeFrom(): Promise<number> {
     const { client } = this.#host;
     const node = await client.get(this.#path);
-    // Known once a member has answered.
+    // Read the cluster epoch after the first RPC, because it is unknown until a member has
+    // responded.
     const history = this.#history;
     if (node === undefined && history.endsWith(FIRST_GENERATION)) {
       await client.create(this.#path, JSON.stringify({ history, isSafe: true }), { parents: true });
@@ -168,7 +189,7 @@ class Makers {
     return stat.modifyTime + this.#host.aheadMs;
   }
 
-  /** One at least. */
+  /** Returns the worker IDs that are not leased. Throws OVERLOADED if there are none. */
   #freeIn(nodes: readonly TreeNode[]): readonly FreeNumber[] {
     const known = new Map(nodes.map((node) => [Number(nameOf(node.path)), node]));
     const nowMs = this.nowMs();
@@ -205,7 +226,10 @@ class Makers {
   }
 }
 
-/** Undefined: somebody wrote there by hand. */
+/**
+ * Parses a node's data as JSON. Returns undefined if it is invalid, for example after a manual
+ * edit.
+ */
 function jsonIn<Said>({ data }: TreeNode): Said | undefined {
   try {
     return JSON.parse(Buffer.from(data).toString()) as Said;
@@ -214,7 +238,10 @@ function jsonIn<Said>({ data }: TreeNode): Said | undefined {
   }
 }
 
-/** Of one that was written by hand nobody knows what it promises: its number is never taken. */
+/**
+ * Parses a worker ID's lease. An invalid record counts as a permanent lease, because its real bound
+ * is unknown.
+ */
 function promisedIn(node: TreeNode): Promised {
   const said = jsonIn<Promised>(node);
   return Number.isSafeInteger(said?.until) ? said! : { until: Number.POSITIVE_INFINITY, who: '' };
@@ -227,7 +254,7 @@ class IdMaker implements Ids<bigint | number> {
   readonly #countMax: number;
   #taken: Taken | undefined;
   #last = 0n;
-  /** Of the last id. */
+  /** Timestamp of the most recent ID. */
   #lastMs = 0;
   #count = 0;
   #cancel: Cancel | undefined;
@@ -244,7 +271,7 @@ class IdMaker implements Ids<bigint | number> {
     const { taken, fromMs } = await this.#makers.take();
     if (this.#isClosed) return this.#makers.release(taken, fromMs);
     this.#taken = taken;
-    // Those of one process rise, whatever number it has.
+    // Keep this process's IDs increasing, even when it switches to another worker ID.
     this.#lastMs = Math.max(this.#lastMs, fromMs - 1);
     this.#count = this.#countMax;
     this.#renewIn(this.#host.aheadMs / 2);
@@ -264,7 +291,7 @@ class IdMaker implements Ids<bigint | number> {
     return this.#bits === 53 ? Number(this.#last) : this.#last;
   }
 
-  /** Of a millisecond that has none yet. */
+  /** Returns the first ID of a new millisecond. Throws UNAVAILABLE if that is beyond the lease. */
   #firstOf(timeMs: number, { until, maker }: Taken): bigint {
     if (timeMs > until)
       throw new RollcallError(
@@ -325,8 +352,16 @@ class IdMaker implements Ids<bigint | number> {
 }
 
 /**
- * Unique numbers that sort by time, made in this process: for keys of rows and names of files. No two makers of one `name` ever make the
- * same, whatever clocks, pauses, restarts and restored backups do. Rejects with OVERLOADED when too many processes make them.
+ * Creates a generator of unique, time-sortable IDs (Snowflake IDs), for example for database keys
+ * or file names. IDs are generated locally. Generators with the same `name` never produce
+ * duplicates, despite clock changes, process pauses, restarts and restored backups.
+ *
+ * @throws RollcallError with code OVERLOADED if too many processes use the same name.
+ * @example
+ * ```ts
+ * await using orderIds = await ids(client, 'orders');
+ * const id = orderIds.next();
+ * ```
  */
 export async function ids(
   client: Client,

@@ -1,4 +1,7 @@
-/** Mutual exclusion over ordered ephemeral nodes, by one or by a few at a time: first come, first served. Not re-entrant. */
+/**
+ * Distributed lock and semaphore recipes, built on sequential ephemeral nodes. Both are fair (FIFO)
+ * and not reentrant.
+ */
 import { pause } from '../../lib/time/timeout.js';
 import { isRetryable, isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Cause } from '../../model/event.js';
@@ -28,14 +31,20 @@ export function createLock(host: RecipeHost, path: string): Lock {
   }));
 }
 
-/** The line of a lock, of which the first `limit` hold. Of several rightful holders none has the highest token, so nobody gets one. */
+/**
+ * Creates a semaphore: a lock queue whose first `limit` nodes hold a permit. It has no fencing
+ * token, because concurrent holders would have different ones.
+ */
 export function createSemaphore(host: RecipeHost, path: string, limit: number): Semaphore {
   const terms = { path, kind: `${PERMIT}${limit}`, limit };
   const places = placesAt(host, terms, ({ seat }) => ({ signal: seat.signal }));
   return Object.assign(places, { limit });
 }
 
-/** `told`: what a holder knows of his place. */
+/**
+ * Creates the methods shared by locks and semaphores. `toHandle` builds the public view of an
+ * acquired lock or permit.
+ */
 function placesAt<Told extends object>(
   host: RecipeHost,
   terms: Pick<WaitTerms, 'path' | 'kind' | 'limit'>,
@@ -63,43 +72,50 @@ function placesAt<Told extends object>(
       try {
         return await fn(told(held));
       } finally {
-        // What came of the work counts.
+        // A failed release is only logged, so that it does not mask the callback's result.
         await held.drop();
       }
     },
   };
 }
 
-/** Before joining the line again. */
+/** Delay before rejoining the queue after a transient error. */
 const AGAIN_MS = 200;
-/** Where the rules have refused that. */
+/** Delay before rejoining the queue after an authentication or permission error. */
 const REFUSED_AGAIN_MS = 2_000;
 
 export interface WaitTerms extends SeatTerms {
-  /** Of all who wait there. */
+  /** Authentication error state, shared by all waiters on this lock. */
   readonly lockedOut: LockedOut;
-  /** How many hold at once. Left out: one. */
+  /** Maximum number of concurrent holders. Default: 1. */
   readonly limit?: number;
-  /** Also who has never stood in line goes on asking when the rules refuse it: nobody waits for an answer. */
+  /**
+   * If true, permission errors are retried even on the first attempt to join the queue, because no
+   * caller is waiting for that result.
+   */
   readonly isLasting?: boolean;
 }
 
 interface Wait {
   readonly host: RecipeHost;
   readonly terms: WaitTerms;
-  /** The caller does not want to wait. */
+  /** True for a try-lock, which fails instead of waiting. */
   readonly isTry: boolean;
   readonly limit: AbortSignal;
-  /** Why it had to stand in line again, last. */
+  /** The most recent error that forced the waiter to rejoin the queue. */
   trouble?: unknown;
-  /** It was let into the line once, and saw it: that takes `write` and `read`. */
+  /**
+   * True once the waiter has joined and listed the queue, which proves that it had `write` and
+   * `read` permission.
+   */
   hasStood: boolean;
 }
 
 /**
- * From asking to holding: a seat in the line, a watch on the one in front and on nobody else, and a
- * linearizable look at the line before anything is granted. Whoever stops waiting is told at once; what
- * was under way for it is undone behind it. A session lost while waiting costs the place, not the wait.
+ * Acquires a lock or permit. It creates a queue node, watches only its predecessor, and confirms
+ * its position with a linearizable read before granting. A cancelled caller is rejected
+ * immediately, and cleanup continues in the background. If the session is lost, the caller rejoins
+ * at the back of the queue and keeps waiting.
  */
 export function acquire(
   host: RecipeHost,
@@ -119,7 +135,10 @@ export function acquire(
   });
 }
 
-/** The caller leaves when the limit says so; what it would have got is given back. */
+/**
+ * Runs the acquisition and rejects as soon as `deadline` aborts. A lock that is acquired after that
+ * is released.
+ */
 function unlessOver(
   limit: AbortSignal,
   start: () => Promise<Held>,
@@ -130,7 +149,7 @@ function unlessOver(
     const unlisten = onAbort(limit, () => reject(tooLate()));
     start().then((held) => {
       unlisten();
-      // A caller that has left shares the limit with us: nobody else gives this back.
+      // The caller was already rejected by the same deadline, so the lock must be released here.
       if (limit.aborted) void held.drop();
       else resolve(held);
     }, reject);
@@ -139,7 +158,8 @@ function unlessOver(
 
 async function stand(wait: Wait): Promise<Held> {
   const { host, terms, isTry, limit } = wait;
-  // Spares the others the coming and going of one that does not wait.
+  // For a try-lock, check first, so that other waiters are not disturbed by a node that is created
+  // and deleted again.
   if (isTry && !hasRoom(terms, await standingAt(host.tree, terms.path, patient(limit))))
     throw taken(terms);
   for (;;) {
@@ -204,16 +224,23 @@ async function reachFront(wait: Wait, seat: Seat): Promise<void> {
         : onceFewer(session, terms.path, crowd, listener),
     );
   }
-  // A process that was stopped reads its mail before its timers: the session's clock has its say first.
+  // Yield to the timers first. After a process pause, responses may be processed before the timer
+  // that detects session expiry.
   await pause(host.time, 0, over);
   if (over.aborted || session.state !== 'CONNECTED') throw seat.signal.reason ?? notGranted(wait);
 }
 
-/** Of the nodes in a line: a semaphore says there for how many it is. */
+/**
+ * Name prefix of a semaphore's queue nodes. The limit follows it, so that mismatched limits can be
+ * detected.
+ */
 const PERMIT = 'permit-of-';
 const LIMIT = /^(?:permit-of-(\d+)|(lock))-/;
 
-/** Behind those. Who counts with another number would let in too many, or wait for nothing: that throws. */
+/**
+ * Returns true if a waiter behind `predecessors` may hold the lock. Throws if one of them uses a
+ * different limit, which would admit too many holders or wait needlessly.
+ */
 function hasRoom({ path, limit: places = 1 }: WaitTerms, before: readonly TreeNode[]): boolean {
   for (const node of before) {
     const [, limit, isLock] = LIMIT.exec(nameOf(node.path)) ?? [];
@@ -229,7 +256,9 @@ function describeLimit(places: number): string {
   return places === 1 ? 'a lock for one holder' : `a semaphore with the limit ${places}`;
 }
 
-/** Until somebody in front has left. `begin` watches for that. */
+/**
+ * Waits until a predecessor has left the queue. `startWatch` starts the watch that detects this.
+ */
 function untilLeft(
   { signal }: Seat,
   over: AbortSignal,
@@ -253,7 +282,7 @@ function untilLeft(
   });
 }
 
-/** What another try can mend; the limit is the caller's. */
+/** Returns true if a retry may succeed. The caller's deadline bounds the retries. */
 function isPassing(error: unknown): boolean {
   if (!isRollcallError(error)) return false;
   return error.code === 'SESSION_EXPIRED' || isRetryable(error.code);
@@ -269,19 +298,22 @@ function taken({ path }: SeatTerms): RollcallError {
 
 export interface SeatTerms {
   readonly path: string;
-  /** How the name of the node begins. */
+  /** Name prefix of the queue node. */
   readonly kind: string;
   readonly data: Bytes;
 }
 
 const SESSION_ENDS: readonly Cause[] = ['close', 'expiry', 'grace', 'revoke', 'denied'];
-/** An emptied container may be reaped while somebody comes. */
+/**
+ * Maximum attempts to create a queue node. An empty parent container can be reaped while a client
+ * is joining.
+ */
 const JOINS_MAX = 5;
 
 /**
- * One node in a line, from its creation to its end. Creating and deleting it are never given up halfway:
- * the session applies each exactly once or ends, and the node with it, so nothing is left behind by a
- * caller that has gone. Invariant: `signal` aborts before the node is given up by our own side.
+ * One node in a wait queue, from creation to deletion. Neither operation is abandoned halfway: the
+ * session applies each exactly once, or ends and takes the node with it, so a cancelled caller
+ * leaves nothing behind. Invariant: `signal` aborts before this client deletes the node.
  */
 class Seat {
   readonly path: string;
@@ -302,14 +334,18 @@ class Seat {
     });
   }
 
-  /** Aborts when the node is gone, may be gone, or is given up; with the reason. */
+  /** Aborts, with the reason, when the node is deleted, may have been deleted, or is released. */
   get signal(): AbortSignal {
     return this.#ending.signal;
   }
 
-  /** Resolves when the node is gone, or goes with its session. */
+  /**
+   * Leaves the queue. Resolves once the node is deleted or is certain to be deleted with its
+   * session.
+   */
   leave(): Promise<void> {
-    // Known before anybody is told, who may call this again; carried out after.
+    // Store the promise before notifying listeners, which may call this method again. The delete
+    // itself runs afterwards.
     this.#left ??= Promise.resolve().then(() => remove(this.session, this.path));
     this.#watch[Symbol.dispose]();
     this.#ending.end(closed());
@@ -322,7 +358,10 @@ function whyGone(path: string, cause: Cause | undefined): RollcallError {
   return new RollcallError('NO_NODE', `somebody deleted ${path}`);
 }
 
-/** The parents are made as containers, so that they go when nobody stands there any more. */
+/**
+ * Joins the queue by creating a node. Missing parents are created as containers, so that they are
+ * removed once the queue is empty.
+ */
 export async function join(session: Session, terms: SeatTerms, entropy: Entropy): Promise<Seat> {
   for (let joins = 1; ; joins++) {
     const name = `${terms.kind}-${entropy(4).toString('hex')}-`;
@@ -346,14 +385,20 @@ async function createOnce(session: Session, terms: SeatTerms, name: string): Pro
   }
 }
 
-/** The cluster no longer knows what became of a create: its node, if there is one, has this name. */
+/**
+ * Cleans up after a create with an unknown outcome, by deleting the node with this unique name
+ * prefix if it exists.
+ */
 async function removeNamed(session: Session, path: string, name: string): Promise<void> {
   const { nodes } = await session.list(path, { ...patient(), after: name, limit: 1 });
   const found = nodes.find((node) => nameOf(node.path).startsWith(name));
   if (found !== undefined) await remove(session, found.path);
 }
 
-/** The node may be gone, or go with its session, which nobody keeps alive any more. */
+/**
+ * Deletes a queue node. It is not an error if the node is already gone or its session has ended,
+ * which deletes it too.
+ */
 async function remove(session: Session, path: string): Promise<void> {
   if (session.signal.aborted) return;
   const isGone = unless('NO_NODE', 'SESSION_EXPIRED', 'MOVED', 'CLOSED');
@@ -368,9 +413,9 @@ async function createContainers(session: Session, path: string): Promise<void> {
 }
 
 /**
- * What was granted and how it is given back. Its signal aborts before the node goes: no other holder is
- * granted while ours may still believe, unless this process stood still or somebody removed the node by
- * force, which is what fencing tokens are for.
+ * An acquired lock or permit. Its signal aborts before its node is deleted, so no other client is
+ * granted the lock while this one still considers it held. The exceptions are a process pause and a
+ * forced deletion of the node, which fencing tokens protect against.
  */
 export class Held {
   readonly #host: RecipeHost;
@@ -378,7 +423,7 @@ export class Held {
   #leaving: Promise<void> | undefined;
   #released: Promise<void> | undefined;
 
-  /** `leaveSession` is called once, when the node is given up or lost. */
+  /** `releaseSession` is called once, when the node is released or lost. */
   constructor(host: RecipeHost, seat: Seat, leaveSession: () => Promise<void>) {
     this.#host = host;
     this.seat = seat;
@@ -390,13 +435,16 @@ export class Held {
     else seat.signal.addEventListener('abort', leave, { once: true });
   }
 
-  /** Ends within the client's timeout; it goes on being given back behind a caller that was told TIMEOUT. */
+  /**
+   * Releases the lock. Rejects with TIMEOUT after the client's timeout, in which case the release
+   * continues in the background.
+   */
   release(): Promise<void> {
     this.#released ??= this.#release();
     return this.#released;
   }
 
-  /** As `release`; one that is not confirmed is the log's. */
+  /** Like `release`, but logs a failure instead of rejecting. */
   async drop(): Promise<void> {
     await this.release().catch((error) => {
       this.#host.log.warn({ path: this.seat.path, error }, 'release was not confirmed');

@@ -1,4 +1,7 @@
-/** What locks and elections need of their client, and the session that they share. */
+/**
+ * The reference-counted session that a client's locks and elections share, and the other
+ * dependencies of those recipes.
+ */
 
 import type { Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
@@ -12,20 +15,26 @@ interface Shared {
 }
 
 /**
- * The session that all locks and elections of a client have in common: opened for the first, closed with
- * the last. One is enough, since each has a node of its own to hold by and to give up; one each would cost
- * a connection and two more changes for every lock. Invariant: a session that has ended has no new users.
+ * The session shared by all locks and elections of a client. It is opened for the first user and
+ * closed after the last. One session is enough because each lock has its own node; separate
+ * sessions would cost a connection and two more writes per lock. Invariant: a session that has
+ * ended gets no new users.
  */
 export class SharedSession {
   readonly #open: () => Promise<Session>;
   #current: Shared | undefined;
 
-  /** `open`: one without disconnect grace, closed with the client. */
+  /**
+   * `open` must open a session that has no disconnect grace period and is closed with the client.
+   */
   constructor(open: () => Promise<Session>) {
     this.#open = open;
   }
 
-  /** Each user leaves once. */
+  /**
+   * Acquires a reference to the session. The caller must call the returned function exactly once to
+   * release it.
+   */
   async take(): Promise<{ readonly session: Session; readonly leave: () => Promise<void> }> {
     this.#current ??= this.#start();
     const shared = this.#current;
@@ -53,21 +62,23 @@ export class SharedSession {
   }
 }
 
-/** What locks and elections need of their client. Types only. */
+/** The dependencies that locks, semaphores and elections get from their client. */
 export interface RecipeHost {
-  /** For reads and watches that need no session. */
+  /** Node operations for reads and watches that need no session. */
   readonly tree: Tree;
-  /** Children of a path; it goes on when the rules refuse it, and tells so. */
+  /**
+   * Watches the children of a path. On a permission error, the watch reports it and keeps retrying.
+   */
   readonly watch: (path: string, signal: AbortSignal) => TreeWatch;
-  /** Of all locks and elections of the client. */
+  /** The session shared by all of the client's locks and elections. */
   readonly session: SharedSession;
   readonly time: Time;
   readonly entropy: Entropy;
   readonly log: ClientLogger;
-  /** For single steps, which wait for the cluster and not for other holders. */
+  /** Timeout for single requests to the cluster. It does not limit waiting for other holders. */
   readonly timeoutMs: number;
-  /** Who holds a lock, for operators. */
+  /** The client's label, stored in lock nodes so that operators can see the holder. */
   readonly label: string;
-  /** Of what was waited for in vain. */
+  /** Creates the error for a wait that timed out. */
   readonly late: (what: string, trouble: unknown) => RollcallError;
 }

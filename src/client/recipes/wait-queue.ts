@@ -1,7 +1,7 @@
 /**
- * The line at a path: its ephemeral children in the order of their creation, whatever their names, so that
- * programs without the SDK can stand in it. Who stood in front when a node was created can only become
- * fewer: that makes pages of different revisions as good as one, and one look at the line enough.
+ * A wait queue: the ephemeral children of a path, ordered by creation rather than by name so that
+ * programs without the SDK can join it. A node's predecessors can only decrease, so pages read at
+ * different revisions are as good as one snapshot, and a single listing is enough.
  */
 import type { Cause } from '../../model/event.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
@@ -10,43 +10,55 @@ import { unless } from '../core/operation.js';
 import type * as api from '../types.js';
 
 export interface Line {
-  /** The first holds. */
+  /** The queue's nodes in creation order. The first one holds the lock. */
   readonly nodes: readonly TreeNode[];
-  /** Everything up to here has been seen. */
+  /** The listing reflects all changes up to this revision. */
   readonly revision: api.RevisionNumber;
 }
 
-/** A node and not its namesake, as it was seen at `revision`. */
+/**
+ * Identifies a node as observed at `revision`. `createRevision` distinguishes it from a later node
+ * at the same path.
+ */
 export interface SeenNode {
   readonly path: string;
   readonly createRevision: api.RevisionNumber;
   readonly revision: api.RevisionNumber;
 }
 
-/** Those who stand in front, as they were seen at `revision`. */
+/** A waiter's predecessors in the queue, as observed at `revision`. */
 export interface Crowd extends Line {
-  /** How many may hold at once: who waits has his turn when fewer than that are in front. */
+  /**
+   * Maximum number of concurrent holders. A waiter acquires once it has fewer predecessors than
+   * this.
+   */
   readonly places: number;
 }
 
 interface Gone {
-  /** undefined: it was not seen going. */
+  /** Why the node was deleted, or undefined if the deletion was not observed directly. */
   readonly cause: Cause | undefined;
 }
 
 export interface GoneListener {
-  /** undefined: it was not seen going. */
+  /**
+   * Called when the node is deleted. `cause` is undefined if the deletion was not observed
+   * directly.
+   */
   gone(cause: Cause | undefined): void;
-  /** The watch cannot go on; undefined: it was closed. */
+  /** Called if the watch ends first, with the error if it failed or undefined if it was closed. */
   ended(error: Error | undefined): void;
 }
 
-/** A call that ends with its session or its signal: what it did must become known. */
+/**
+ * Returns call options with the maximum timeout, for calls whose outcome must become known. Such a
+ * call ends early only with its session or its signal.
+ */
 export function patient(signal?: AbortSignal): api.CallOptions {
   return { timeoutMs: REQUEST_TIMEOUT_MS_MAX, signal };
 }
 
-/** All pages. */
+/** Lists all children of a path, following pagination. */
 export async function childrenAt(
   tree: api.Tree,
   path: string,
@@ -71,7 +83,7 @@ export async function lineAt(
   return { nodes: nodes.filter(stands).sort(nodesByCreation), revision };
 }
 
-/** None: nobody stands there, or has yet. */
+/** Returns the nodes in the queue at `path`. The result is empty if the path does not exist. */
 export async function standingAt(
   tree: api.Tree,
   path: string,
@@ -85,15 +97,18 @@ export function stands({ stat }: TreeNode): boolean {
   return stat.kind === 'ephemeral';
 }
 
-/** Calls `gone` when the node is gone, or `ended` if the watch ends before that; nothing once it is disposed. */
+/**
+ * Calls `onDeleted` once when the node is deleted, or `onEnd` if the watch ends first. Disposing
+ * the result cancels both.
+ */
 export function onceGone(tree: api.Tree, node: SeenNode, listener: GoneListener): Disposable {
   const watch = tree.watch(node.path, { from: node.revision });
   return onceIn(watch, (event) => goneBy(event, node), listener);
 }
 
 /**
- * Calls `gone` as soon as fewer than `places` of `nodes` are left, or `ended` if the watch ends before that. It watches the whole line at
- * `path`, because any of them may leave first.
+ * Calls `onDeleted` as soon as fewer than `maxHolders` of `nodes` remain, or `onEnd` if the watch
+ * ends first. It watches the whole queue at `path`, because any predecessor may leave first.
  */
 export function onceFewer(
   tree: api.Tree,
@@ -105,7 +120,7 @@ export function onceFewer(
   const find = (event: api.WatchEvent): Gone | undefined => {
     if (event.type === 'change')
       for (const change of event.changes) if (change.type === 'deleted') left.delete(change.path);
-    // After a gap the line is looked at again.
+    // A snapshot means that events were missed, so make the caller list the queue again.
     return event.type === 'snapshot' || left.size < places ? { cause: undefined } : undefined;
   };
   return onceIn(tree.watch(path, { scope: 'children', from: revision }), find, listener);

@@ -1,6 +1,7 @@
 /**
- * An id on the roll: what is to be said of its instance, asking for it, and taking back what was asked for. A claim whose answer
- * nobody waits for must not stand in a session that lives on for others.
+ * Claims an instance ID in the catalog: holds the desired instance spec, sends the register
+ * request, and rolls it back if necessary. An abandoned claim must be rolled back, because its
+ * session may stay alive for other registrations.
  */
 
 import { idAfter } from '../../catalog/spec.js';
@@ -18,21 +19,24 @@ import { check, checkRequest, checkState } from '../core/validate.js';
 import { planDeregister, planRegister, planUpdate, type Registered } from '../discovery/catalog.js';
 import type { CallOptions, InstancePatch } from '../types.js';
 
-/** How long leaving the roll may take; out of reach, an instance leaves by the end of its session. */
+/**
+ * Timeout for deregistering. If the cluster is unreachable, the instance is removed when its
+ * session expires.
+ */
 export const LEAVE_MS_MAX = 1_500;
 const LINEARIZABLE = { consistency: 0, minRevision: 0 };
-/** Reasons to try again later rather than to give up. */
+/** Error codes after which a registration is retried instead of abandoned. */
 const PASSING: ReadonlySet<string> = new Set([
   'TIMEOUT',
   'SESSION_EXPIRED',
   'CLOSED',
   'MOVED',
-  // Another one has taken its place, or is about to: this is registered there, too.
+  // The cluster was or is being replaced, and the instance must register with the new one too.
   'WRONG_CLUSTER',
-  // Tokens and certificates end, and are renewed while their servers run.
+  // Tokens and certificates expire and are renewed while the server is running.
   'UNAUTHENTICATED',
 ]);
-/** What a claim is answered that went with its session. */
+/** Error codes that an update can get when its registration was lost along with its session. */
 export const MOOT: ReadonlySet<string> = new Set([...PASSING, 'REPLACED', 'NO_NODE']);
 
 export function isPassing({ code, retryable }: RollcallError): boolean {
@@ -46,9 +50,9 @@ export interface ClaimTerms {
 
 interface ClaimHost {
   readonly time: Time;
-  /** Aborts when nobody wants it any more. */
+  /** Aborts when the registration ends. */
   readonly over: AbortSignal;
-  /** Of our choice, in the order in which they are asked for. */
+  /** Generated instance IDs, in the order in which they are tried. */
   readonly ids?: readonly string[] | undefined;
 }
 
@@ -56,11 +60,11 @@ export class Claim {
   readonly terms: ClaimTerms;
   readonly #host: ClaimHost;
   readonly #ids: readonly string[];
-  /** As it is to be. */
+  /** The desired instance spec. */
   spec: InstanceSpec;
-  /** As the roll was told last. */
+  /** The spec that was last written to the catalog. */
   told: InstanceSpec | undefined;
-  /** An id was asked for, and whether it was given is not known. */
+  /** True if a register request was sent and its outcome is unknown. */
   mayStand = false;
 
   constructor(host: ClaimHost, spec: InstanceSpec, terms: ClaimTerms) {
@@ -70,7 +74,7 @@ export class Claim {
     this.terms = terms;
   }
 
-  /** How many ids it can have instead of its own; none when its owner has named it. */
+  /** Number of alternative generated IDs. It is 0 if the caller specified the ID. */
   get otherIds(): number {
     return this.#ids.length - 1;
   }
@@ -79,7 +83,10 @@ export class Claim {
     this.spec = { ...this.spec, id: idAfter(this.spec.id, this.#ids) };
   }
 
-  /** Whoever has an id of our choice keeps it: the next is asked for. */
+  /**
+   * Registers the instance. If a generated ID is in use, its holder keeps it and the next candidate
+   * is tried.
+   */
   async ask(connection: Connection, { timeoutMs, signal }: CallOptions): Promise<Registered> {
     const { time } = this.#host;
     const limit = timeoutMs === undefined ? undefined : sharedLimit(timeoutMs, () => time.nowMs());
@@ -94,7 +101,10 @@ export class Claim {
     }
   }
 
-  /** Removes what was asked for if it stands; goes after whatever was sent before. */
+  /**
+   * Removes the instance if a register request with an unknown outcome created it. The removal is
+   * ordered after all earlier requests.
+   */
   async takeBack(connection: Connection): Promise<void> {
     if (!this.mayStand || connection.end !== undefined) return;
     const taken = this.terms.static ? takeBackStatic : takeBackOwned;
@@ -121,7 +131,10 @@ export class Claim {
   }
 }
 
-/** The refusal of an id, with who has it since when: what to do depends on that. */
+/**
+ * Adds the current holder and its registration time to an ID_IN_USE error, which helps the user
+ * decide what to do.
+ */
 async function withHolder(
   connection: Connection,
   { service, id }: InstanceSpec,
@@ -137,17 +150,21 @@ async function withHolder(
   return new RollcallError('ID_IN_USE', `the id is in use: ${text}`, { cause: refusal });
 }
 
-/** If this session has the id. */
+/** Deletes the instance's node if this connection's session owns it. */
 async function takeBackOwned(connection: Connection, { service, id }: InstanceSpec): Promise<void> {
   const owner = connection.keeper.id;
   if (owner === undefined) return;
   const path = instancePath(service, id);
   const plan = new TransactionBuilder().check(path, { owner }).delete(path).plan();
-  // For as long as others keep the session: what was asked for may yet be applied when it is resumed.
+  // Wait as long as other registrations keep the session alive, because the register request may
+  // still be applied when the session resumes.
   await connection.call(plan, { timeoutMs: TIMER_MS_MAX });
 }
 
-/** If it is the one that was asked for: no session tells whose it is, but what it says of itself does. */
+/**
+ * Deregisters a static instance if this claim created it. There is no owning session, so it is
+ * identified by address, port and registration time.
+ */
 async function takeBackStatic(connection: Connection, spec: InstanceSpec): Promise<void> {
   const { service, id } = spec;
   const terms = { timeoutMs: LEAVE_MS_MAX };
@@ -164,7 +181,7 @@ function isSame(found: InstanceSpec, { address, port, registeredAt }: InstanceSp
 
 const FIXED = ['service', 'id', 'registeredAt'] as const;
 
-/** What a registration may be told to change of itself: pure. The fields by which it is known stay. */
+/** Returns the spec with a validated patch applied. The identifying fields cannot be changed. */
 export function patched(spec: InstanceSpec, patch: InstancePatch): InstanceSpec {
   check('patch', typeof patch === 'object' && patch !== null, 'the fields to change');
   for (const field of FIXED) check(`patch.${field}`, !(field in patch), 'left as it is');
@@ -172,19 +189,22 @@ export function patched(spec: InstanceSpec, patch: InstancePatch): InstanceSpec 
   const stated = Object.entries(patch).filter(([, value]) => value !== undefined);
   const wanted: InstanceSpec = { ...spec, ...Object.fromEntries(stated) };
   checkSpec(wanted);
-  // What can never be sent is refused now: the next registration would fail for it.
+  // Reject a spec that cannot be sent now, because it would make the next re-registration fail.
   planUpdate(wanted, 0);
   return wanted;
 }
 
-/** Whether others can find it there; what is no text is refused with the rest of the request. */
+/**
+ * Validates the address fields of a spec. Non-string values are left to the general request
+ * validation.
+ */
 export function checkSpec(spec: InstanceSpec): void {
   const { address, protocol, basePath } = spec;
   const isText = [address, protocol, basePath].every((field) => typeof field === 'string');
   if (isText) checkRequest(placeProblem(spec));
 }
 
-/** Without a change that was refused; what later ones have said of the same fields stays. */
+/** Reverts a rejected patch, except for fields that later patches have changed again. */
 export function takenBack(
   spec: InstanceSpec,
   patch: InstancePatch,

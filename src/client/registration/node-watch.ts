@@ -1,4 +1,4 @@
-/** A registration's node on the roll, watched for what others do to it. */
+/** Watches a registration's own node in the catalog, to detect changes made by other clients. */
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { DECISIONS } from '../../codec/leave-reason.js';
 import { RollcallError } from '../../model/errors.js';
@@ -9,22 +9,25 @@ import type { TreeChange, WatchEvent } from '../types.js';
 
 export interface OwnNodeEvents {
   changed(registered: Registered): void;
-  /** Nobody is known to have removed it, and it is not there. */
+  /** Called if the node is missing, or may be, although no deliberate removal was observed. */
   missing(): void;
-  /** Another registration has the id. */
+  /** Called when another registration has taken over the ID. */
   replaced(reason: RollcallError, by: Instance | undefined): void;
-  /** Somebody's decision: final. */
+  /** Called when an operator or another client has deregistered the instance. This is final. */
   deregistered(reason: RollcallError): void;
 }
 
-/** `history`: of the cluster that gave the id; empty when it did not say. */
+/**
+ * A register result with the epoch of the cluster that accepted it, which is empty if the cluster
+ * did not report one.
+ */
 type RegisteredIn = Registered & { readonly history: string };
 
 export class OwnNode {
   readonly #host: WatchHost;
   readonly #events: OwnNodeEvents;
   readonly #path: string;
-  /** As last heard of. */
+  /** The latest known revision of the node. */
   #revision: number;
   readonly #registered: RegisteredIn;
   #watch: TreeWatch | undefined;
@@ -36,7 +39,8 @@ export class OwnNode {
     this.#path = instancePath(service, id);
     this.#revision = registered.revision;
     this.#registered = registered;
-    // A look at the node costs a member less than the history since: in a rush that is long.
+    // Start from a snapshot. It is cheaper for a member than replaying the event history, which is
+    // long during a registration storm.
     this.#begin('snapshot');
   }
 
@@ -54,7 +58,8 @@ export class OwnNode {
       if (watch === this.#watch) this.#onEvent(event);
     };
     const ended = (error: RollcallError | undefined): void => {
-      // Let in once and refused now, it hears no more of its node: asking for it tells whether it is there.
+      // An established watch has failed and will deliver no more events. Re-registering reveals
+      // whether the node still exists.
       if (watch === this.#watch && error !== undefined && watch.wasTold) this.#events.missing();
     };
     watch.deliverTo({ event, ended });
@@ -63,11 +68,13 @@ export class OwnNode {
   #onEvent(event: WatchEvent): void {
     if (event.type === 'change') for (const change of event.changes) this.#onChange(change);
     if (event.type !== 'snapshot') return;
-    // Numbers of another cluster say nothing of ours: who has the id there is found out by asking for it.
+    // Revisions from another cluster epoch are not comparable. Re-register to find out who holds
+    // the ID there.
     const { history } = this.#registered;
     if (history !== '' && event.clusterEpoch !== history) return this.#events.missing();
     const [node] = event.nodes;
-    // Gone already, or not yet there at this member: what has happened since it was registered tells.
+    // The node is either already deleted or not yet visible on this member. Replay the events since
+    // the registration to find out which.
     const isDoubtful = node === undefined || event.revision < this.#revision;
     if (isDoubtful && !event.resync) this.#begin(this.#revision);
     else if (node === undefined) this.#events.missing();
@@ -91,9 +98,12 @@ export class OwnNode {
     this.#events.changed({ instance, revision: instance.revision });
   }
 
-  /** The end of the session is told by the session; anything else is someone's decision. */
+  /**
+   * Handles the deletion of the node. Session loss is reported through the session; other causes
+   * are deliberate removals.
+   */
   #onDeleted(cause: string): void {
-    // A right may come back: the registration goes on asking.
+    // The permission may be granted again, so keep retrying the registration.
     if (cause === 'denied') return this.#events.missing();
     const decision = DECISIONS[cause];
     if (decision === undefined) return;
@@ -101,7 +111,11 @@ export class OwnNode {
   }
 }
 
-/** At the same place it is taken for this server, started anew; where both run, nobody else would find that out. */
+/**
+ * Describes the registration that took over the ID. One with the same address and port is treated
+ * as a restart of this server, so the message warns about two live servers, which nothing else
+ * would detect.
+ */
 function describeTaker(by: Instance | undefined, { address, port }: Instance): string {
   const text = 'another registration took the id';
   if (by === undefined) return text;

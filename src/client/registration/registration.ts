@@ -1,7 +1,8 @@
 /**
- * One instance kept on the roll: desired state. A lost session is replaced and the instance registered
- * again; what others decide (another claim on the id, a removal) is accepted, reported and final. A change that cannot be told in
- * time is kept, and told with the next registration; its caller hears `unknown`. One that was refused is taken back.
+ * Keeps one instance registered, by reconciling toward its desired state. After a lost session it
+ * opens a new one and re-registers. A takeover or removal by another client is reported and final.
+ * An update that cannot be written in time is kept and sent with the next registration, and its
+ * caller gets outcome `unknown`. A rejected update is reverted.
  */
 import { instanceUrl } from '../../codec/instance.js';
 import { delayMs, registrationBackoff } from '../../lib/backoff.js';
@@ -34,20 +35,23 @@ import { OwnNode } from './node-watch.js';
 export interface RegistrationHost {
   readonly time: Time;
   readonly random: Random;
-  /** The session it dies with. */
+  /** Acquires the connection whose session owns the instance. */
   take(): Connection;
   leave(connection: Connection): Promise<void>;
   ended(registration: ServiceRegistration): void;
-  /** No member is in reach now. */
+  /** Returns true if no member is currently reachable. */
   isCutOff(): boolean;
   readonly log: api.ClientLogger;
-  /** Of our choice, to be asked for one after the other; unset, or one alone: the caller has named it. */
+  /**
+   * Generated instance IDs to try in order. If this is unset or has one entry, the caller specified
+   * the ID.
+   */
   readonly ids?: readonly string[] | undefined;
-  /** Unset: the caller has said where the server is. */
+  /** The auto-detected address, or undefined if the caller specified the address. */
   readonly chosen?: ChosenAddress | undefined;
 }
 
-/** For a change that waits for its instance to be registered again. */
+/** Default timeout of an update, including any wait for re-registration. */
 const WRITE_MS_DEFAULT = 5_000;
 type Ending = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
 
@@ -61,15 +65,15 @@ export class ServiceRegistration implements api.Registration {
   #chosen: ChosenAddress | undefined;
   #connection: Connection;
   #registered: Registered | undefined;
-  /** Of the cluster that it is registered in. */
+  /** Epoch of the cluster that the instance is registered in. */
   #history = '';
   #node: OwnNode | undefined;
   #listeners: Disposable[] = [];
   #reason: RollcallError | undefined;
   #failures = 0;
-  /** Changes whose callers wait. */
+  /** Number of updates whose callers are still waiting. */
   #changing = 0;
-  /** As the cluster said last: how long callers need to hear that it drains. */
+  /** How long clients need to be notified of a drain, as last reported by the cluster. */
   drainWaitMs = DRAIN_WAIT_MS_MIN;
   #isClosing = false;
   #ended: Promise<void> = Promise.resolve();
@@ -123,13 +127,15 @@ export class ServiceRegistration implements api.Registration {
     return this.#states.reader(options.signal);
   }
 
-  /** The first registration: its failure is the caller's to know. */
+  /**
+   * Performs the initial registration. Unlike later attempts, a failure is thrown to the caller.
+   */
   async start(options: api.CallOptions): Promise<this> {
     try {
       this.#onRegistered(await this.#claim.ask(this.#connection, options));
     } catch (error) {
       const failure = this.#isClosing ? closed() : asRollcallError(error);
-      // What is left to be done is not the caller's to wait for.
+      // Clean up in the background, so that the caller does not have to wait for it.
       void this.#end('FAILED', failure);
       throw failure;
     }
@@ -137,9 +143,12 @@ export class ServiceRegistration implements api.Registration {
     return this;
   }
 
-  /** What cannot be told to the cluster in time is kept, and told with the next registration. */
+  /**
+   * Updates the instance. An update that cannot be written in time is kept and sent with the next
+   * registration.
+   */
   async set(patch: api.InstancePatch, options: api.CallOptions = {}): Promise<Instance> {
-    // From now on the caller says where the server is.
+    // An explicit address turns off automatic address detection.
     if (patch?.address !== undefined) this.#chosen = undefined;
     return this.#change(patch, options);
   }
@@ -156,7 +165,10 @@ export class ServiceRegistration implements api.Registration {
     await this.close();
   }
 
-  /** DRAINING, and time for callers to hear of it. Nobody waits long for a cluster that is out of reach. */
+  /**
+   * Sets the instance to DRAINING and waits for clients to be notified. It waits only briefly if
+   * the cluster is unreachable.
+   */
   async announceDrain(waitMs?: number): Promise<void> {
     const patienceMs = Math.min(waitMs ?? DRAIN_WAIT_MS_MIN, LEAVE_MS_MAX);
     const timeoutMs = this.#host.isCutOff() ? patienceMs : LEAVE_MS_MAX;
@@ -164,14 +176,18 @@ export class ServiceRegistration implements api.Registration {
       await this.setState('DRAINING', { timeoutMs });
     } catch (error) {
       if (!isRollcallError(error)) throw error;
-      // A cluster that cannot be told is left without a word; the session ends by itself.
+      // The cluster is unreachable, so skip the drain wait. The session expires on its own.
       if (!this.#isOver) return;
-      // Off the roll meanwhile: of that callers hear, too.
+      // The instance was deregistered in the meantime. Clients still need time to be notified of
+      // that.
     }
     await pause(this.#host.time, waitMs ?? this.drainWaitMs);
   }
 
-  /** Rejects when a static instance could not be removed: it stays, and so does this registration. */
+  /**
+   * Deregisters the instance. Rejects if a static instance could not be removed, in which case this
+   * registration stays open.
+   */
   async close(): Promise<void> {
     if (this.#isOver) return this.#ended;
     this.#isClosing = true;
@@ -179,7 +195,8 @@ export class ServiceRegistration implements api.Registration {
     try {
       await this.#remove();
     } catch (error) {
-      // A session takes its own with it; what is static would stand for ever, and nobody would know.
+      // An ephemeral instance is removed with its session. A static one would stay registered
+      // unnoticed, so report the error.
       if (this.#claim.terms.static && !this.#isOver) {
         this.#isClosing = false;
         this.#follow();
@@ -197,11 +214,14 @@ export class ServiceRegistration implements api.Registration {
     const { incarnation } = this.#registered.instance;
     const plan = planDeregister({ service, id, incarnation, inSession: true });
     const options = this.#claim.terms.static ? {} : { timeoutMs: LEAVE_MS_MAX };
-    // Nothing of it may be left to be removed.
+    // Ignore errors that mean that the instance is already gone or replaced.
     await connection.call(plan, options).catch(unless('NO_NODE', 'REPLACED'));
   }
 
-  /** Its client closes: what is static stays on the roll, unless nobody was told that it is there. */
+  /**
+   * Called when the client closes. A static instance stays registered, unless its registration was
+   * never confirmed to the caller.
+   */
   async letGo(): Promise<void> {
     if (this.#claim.terms.static) await this.#end('CLOSED');
     else await this.close();
@@ -239,12 +259,15 @@ export class ServiceRegistration implements api.Registration {
     }
   }
 
-  /** Waits out the loss of a session, as long as the caller has time. */
+  /**
+   * Writes the desired spec to the catalog. If the session is lost, waits for re-registration until
+   * the caller's deadline.
+   */
   async #tell({ timeoutMs = WRITE_MS_DEFAULT, signal }: api.CallOptions): Promise<Instance> {
     const { takeMs } = sharedLimit(timeoutMs, () => this.#host.time.nowMs());
     for (;;) {
       const instance = await this.#untilRegistered({ timeoutMs: takeMs(), signal });
-      // The registration has said it already.
+      // The re-registration has already written the desired spec.
       if (this.#claim.told === this.#claim.spec) return instance;
       try {
         return await this.#write(instance, { timeoutMs: takeMs(), signal });
@@ -268,7 +291,10 @@ export class ServiceRegistration implements api.Registration {
     return updated;
   }
 
-  /** The claim stands, as far as is known: its session was not lost meanwhile. */
+  /**
+   * Returns true if this incarnation is still registered as far as is known, meaning that its
+   * session was not lost.
+   */
   #isHeld({ incarnation }: Instance): boolean {
     return this.state !== 'REGISTERING' && this.#registered?.instance.incarnation === incarnation;
   }
@@ -294,7 +320,10 @@ export class ServiceRegistration implements api.Registration {
     this.#follow();
   }
 
-  /** Watches its own node for what others do, its session for its loss, and its address. */
+  /**
+   * Starts monitoring the instance's node for external changes, its session for loss, and its
+   * detected address for changes.
+   */
   #follow(): void {
     this.#stopListening();
     const connection = this.#connection;
@@ -312,7 +341,10 @@ export class ServiceRegistration implements api.Registration {
     if (!this.#claim.terms.static) this.#onSession();
   }
 
-  /** By a later start of the same server: final. An id of our choice is only a name, and there are others. */
+  /**
+   * Handles a takeover of the ID. It is final if the ID was explicit or the new holder is a restart
+   * of this server. Otherwise the next generated ID is tried.
+   */
   #replaced(reason: RollcallError, by: Instance | undefined): void {
     const { address, port } = this.#claim.spec;
     const isItself = by?.address === address && by.port === port;
@@ -336,7 +368,7 @@ export class ServiceRegistration implements api.Registration {
     this.#node = undefined;
   }
 
-  /** This machine may have another address by now. */
+  /** Updates the registration if this host's detected address has changed. */
   async #settle(): Promise<void> {
     const address = await this.#chosen?.look();
     if (address === undefined || this.#chosen === undefined || this.#isOver || this.#isClosing)
@@ -346,7 +378,7 @@ export class ServiceRegistration implements api.Registration {
     const { service, id } = this;
     const fields = { service, id, address, former };
     this.#host.log.warn(fields, 'the address of this machine changed: updating the registration');
-    // What fails is looked at again.
+    // Ignore errors. A failed update is retried at the next address check.
     await this.#change({ address }, {}).catch(() => undefined);
   }
 
@@ -359,8 +391,9 @@ export class ServiceRegistration implements api.Registration {
   }
 
   /**
-   * `attemptMs` is how long the failed attempt took, and counts as backoff. So while there is no
-   * leader an attempt is always pending, and takes the instance over as soon as there is one.
+   * Schedules re-registration with backoff. `attemptMs` is the duration of the failed attempt and
+   * counts toward the backoff. While there is no leader an attempt is therefore always pending, and
+   * it reclaims the instance as soon as one is elected.
    */
   #registerAgain(attemptMs = 0): void {
     if (this.#isOver || this.#isClosing) return;
@@ -388,7 +421,7 @@ export class ServiceRegistration implements api.Registration {
       if (address !== undefined && address !== claim.spec.address)
         claim.spec = { ...claim.spec, address };
       this.#onRegistered(await this.#claim.ask(this.#connection, {}));
-      // Something was said meanwhile, by somebody who waits no more.
+      // Write any update that was made in the meantime by a caller that is no longer waiting.
       if (claim.told !== claim.spec && this.#changing === 0)
         await this.#tell({}).catch(() => undefined);
     } catch (error) {
@@ -422,7 +455,8 @@ export class ServiceRegistration implements api.Registration {
     this.#states.close(ending);
     this.#ending.end(reason ?? new RollcallError('CLOSED', 'the registration was closed'));
     const taken = this.#claim.takeBack(this.#connection);
-    // A session takes its own with it; what is static would stand for ever.
+    // Wait for the rollback of a static instance, which would otherwise stay forever. An ephemeral
+    // one is removed with its session.
     if (this.#claim.terms.static) await taken;
     this.#host.ended(this);
     await this.#host.leave(this.#connection);

@@ -1,6 +1,6 @@
 /**
- * The registrations of one client: made of what their callers give, over sessions that they share, closed with
- * the client.
+ * Manages a client's registrations: creates them from the caller's arguments, shares sessions among
+ * them, and closes them with the client.
  */
 
 import type { Random, Time } from '../../lib/environment.js';
@@ -32,14 +32,17 @@ export interface RegistrationsHost {
   readonly zone: string | undefined;
   readonly links: StateCell<api.ClientState>;
   readonly ask: AskCluster;
-  /** Of the client itself: what is static belongs to no session. */
+  /** The client's own connection, used for static instances, which belong to no session. */
   readonly connection: Connection;
   readonly connect: (plan: SessionPlan) => Connection;
   /** Aborts when the client closes. */
   readonly over: AbortSignal;
-  /** Throws when the client or the caller has ended. */
+  /** Throws if the client is closed or the caller's signal has aborted. */
   checkOpen(signal: AbortSignal | undefined): void;
-  /** All servers have left by a signal that nobody else handles. */
+  /**
+   * Closes the client. Called after a termination signal that the application does not handle has
+   * shut down all servers.
+   */
   close(): Promise<void>;
 }
 
@@ -86,7 +89,10 @@ export class Registrations {
     return registration;
   }
 
-  /** The server and its place on the roll end together, in order, whoever ends the server. */
+  /**
+   * Ties the registration to the server's graceful shutdown, so that draining, closing and
+   * deregistering happen in order however the server is stopped.
+   */
   async #bind(
     registration: ServiceRegistration,
     server: api.ServerLike,
@@ -116,17 +122,20 @@ export class Registrations {
     registration.signal.addEventListener('abort', end, { once: true });
   }
 
-  /** Their client closes. */
+  /** Ends all registrations because the client is closing. */
   async letGo(): Promise<void> {
     await Promise.all([...this.#all].map((registration) => registration.letGo()));
   }
 
-  /** What is left of their sessions. */
+  /** Closes the remaining registration sessions. */
   async close(): Promise<void> {
     await this.#pool.close();
   }
 
-  /** Said by the caller, an address of this machine alone may be meant; it may as well be a mistake. */
+  /**
+   * Warns if an explicit loopback address is registered while a member runs on another host. That
+   * may be intended, but is often a mistake.
+   */
   async #doubt({ service, id }: ServiceRegistration, address: string): Promise<void> {
     if (!isLoopback(address)) return;
     const member = await this.#whereabouts.memberElsewhere({}).catch(() => undefined);
@@ -154,7 +163,8 @@ export class Registrations {
       isCutOff: () => links.value !== 'READY',
       ended: (registration) => {
         this.#all.delete(registration);
-        // What is left may be a server's process that is to end.
+        // Close the idle stream after the last registration, so that it does not keep a stopping
+        // server's process alive.
         if (this.#all.size === 0) own.rest();
       },
     };
@@ -169,12 +179,16 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
 }
 
-/** After a signal requests under way may take this long; then their connections are cut. */
+/**
+ * Time that in-flight requests get to finish after a termination signal, before their connections
+ * are closed.
+ */
 const REQUESTS_MS_MAX = 10_000;
 
 /**
- * The sessions of a client's registrations: one connection for all registrations with the same timeout
- * and grace, opened for the first, closed after the last, replaced when its session is lost.
+ * Pool of sessions for a client's registrations. Registrations with the same timeout and grace
+ * period share one connection, which is opened for the first, closed after the last, and replaced
+ * if its session is lost.
  */
 export class SessionPool {
   readonly #connect: (plan: SessionPlan) => Connection;
@@ -201,7 +215,7 @@ export class SessionPool {
     return shared.connection;
   }
 
-  /** The last to leave closes the session. */
+  /** Releases a connection. Its session is closed when the last user releases it. */
   async leave(connection: Connection): Promise<void> {
     for (const [key, shared] of this.#shared) {
       if (shared.connection !== connection) continue;

@@ -1,6 +1,7 @@
 /**
- * What a caller registers, made whole: defaults, and address, port and protocol taken from a server that listens.
- * The one place for `register`, the integrations and the command line.
+ * Resolves what a caller wants to register into a full instance spec, applying defaults and taking
+ * the address, port and protocol from a listening server. Shared by `register`, the integrations
+ * and the CLI.
  */
 import cluster from 'node:cluster';
 import { Server as HttpsServer } from 'node:https';
@@ -23,17 +24,20 @@ import { type Advertised, advertisedPlace } from './address/advertise.js';
 import type { Chosen, Whereabouts } from './address/detect.js';
 import { checkSpec } from './id-claim.js';
 
-/** Until it is chosen. */
+/** Placeholder address, used until the real one is detected. */
 const UNKNOWN = '127.0.0.1';
 
 export interface Target {
   readonly spec: InstanceSpec;
-  /** Asked for one after the other when others have them; one alone when the caller has named it. */
+  /**
+   * Instance IDs to try in order if earlier ones are in use. There is only one if the caller
+   * specified the ID.
+   */
   readonly ids: readonly string[];
   readonly server: ServerLike | undefined;
-  /** Set when the caller did not say where the server is. */
+  /** The auto-detected address, or undefined if the caller specified the address. */
   readonly chosen: Chosen | undefined;
-  /** What the server listens on, as far as is known. */
+  /** The server's listen address, if known. */
   readonly bound: string | undefined;
 }
 
@@ -41,9 +45,9 @@ export interface TargetTerms {
   readonly service: string;
   readonly options: RegisterOptions;
   readonly whereabouts: Whereabouts;
-  /** Milliseconds since 1970. */
+  /** Registration time, in Unix milliseconds. */
   readonly registeredAt: number;
-  /** Where this process runs, when it says so. */
+  /** The zone that this process runs in, if configured. */
   readonly zone: string | undefined;
   /** Aborts when the client closes. */
   readonly over?: AbortSignal | undefined;
@@ -68,7 +72,7 @@ export async function resolveTarget(
   checkSpec(spec);
   if (isAddress(said.address))
     return { spec, ids: idsOf(said, spec), server, chosen: undefined, bound };
-  // What makes no sense is refused before the cluster is asked anything.
+  // Validate the request first, so that invalid input is rejected before any RPC is sent.
   planRegister(spec, { takeover: false, static: false });
   const { timeoutMs, signal } = terms.options;
   const chosen = await terms.whereabouts.find(bound, { timeoutMs, signal });
@@ -76,12 +80,18 @@ export async function resolveTarget(
   return { spec: whole, ids: idsOf(said, whole), server, chosen, bound };
 }
 
-/** The first does not depend on the address, which may not be chosen yet. */
+/**
+ * Returns the instance IDs to try. The first does not depend on the address, which may not be
+ * detected yet.
+ */
 function idsOf({ id }: Said, place: Pick<InstanceSpec, 'address' | 'port'>): readonly string[] {
   return id === undefined ? chosenIds(place, { host: hostname(), suffix: workerSuffix() }) : [id];
 }
 
-/** Where callers reach the server, when that is not where it listens. */
+/**
+ * Parses the `advertise` option: the address at which clients reach the server if it differs from
+ * the listen address.
+ */
 function outerPlace({ advertise }: Said): Advertised | undefined {
   if (advertise === undefined) return undefined;
   const place = advertisedPlace(advertise);
@@ -89,10 +99,13 @@ function outerPlace({ advertise }: Said): Advertised | undefined {
   return place;
 }
 
-/** By the caller, of the server; the options count more than the target. */
+/** The instance fields that the caller specified. Options take precedence over the target. */
 type Said = Partial<InstanceTarget> & RegisterOptions;
 
-/** "Every address" is none that a caller could use. */
+/**
+ * Returns true for a concrete address. A wildcard such as 0.0.0.0 is not one that clients can
+ * connect to.
+ */
 function isAddress(said: string | undefined): said is string {
   return said !== undefined && said !== '' && !isWildcard(said);
 }
@@ -135,7 +148,10 @@ async function listening(
   return { address: place.address, port: place.port };
 }
 
-/** For as long as the caller says; who says nothing waits until it listens or the client is closed. */
+/**
+ * Waits until the server is listening. Without a timeout, waits indefinitely or until the client is
+ * closed.
+ */
 async function untilListening(server: ServerLike, { options, over }: TargetTerms): Promise<void> {
   const { timeoutMs, signal } = options;
   const limits = { time: systemTime, timeoutMs, signal, over };
@@ -146,7 +162,7 @@ async function untilListening(server: ServerLike, { options, over }: TargetTerms
   throw new RollcallError('TIMEOUT', `the server did not listen within ${timeoutMs} ms`);
 }
 
-/** Resolves when it listens, or when the limit aborts. */
+/** Resolves when the server starts listening or the deadline aborts. */
 function listeningWithin(server: ServerLike, limit: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const stop = (): void => {
@@ -168,7 +184,10 @@ function listeningWithin(server: ServerLike, limit: AbortSignal): Promise<void> 
   });
 }
 
-/** What a server speaks, as far as its kind tells; it makes the scheme of its URL. */
+/**
+ * Infers the server's protocol from its class. The protocol becomes the scheme of the instance's
+ * URL.
+ */
 function protocolOf(server: ServerLike | undefined): string {
   const isTls = server instanceof TlsServer || server instanceof HttpsServer;
   const isHttp = server !== undefined && (isHttpServer(server) || isHttp2(server));
@@ -178,13 +197,15 @@ function protocolOf(server: ServerLike | undefined): string {
 }
 
 /**
- * What tells this worker from its siblings; empty for a process that has none. Workers of `node:cluster`, and of PM2, which uses
- * it, share one port: by address and port alone they would take each other for an earlier start of themselves.
+ * Returns an ID suffix that distinguishes this worker from its siblings, or an empty string outside
+ * a worker. Workers of `node:cluster` (and of PM2, which uses it) share one port, so without a
+ * suffix each would be mistaken for a restart of another.
  */
 function workerSuffix(): string {
   if (!cluster.isWorker) return '';
   const { exec_mode: mode, pm_id: id } = process.env;
-  // PM2 gives a worker that takes the place of another the same number: it keeps its place on the roll.
+  // PM2 reuses a worker's number for its replacement, so the replacement takes over the same
+  // instance.
   const isNumbered = mode === 'cluster_mode' && id !== undefined && /^\d+$/.test(id);
   return `-${isNumbered ? id : cluster.worker!.id}`;
 }

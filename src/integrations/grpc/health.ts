@@ -1,7 +1,7 @@
 /**
- * The health of a service's addresses by their own word, which grpc-js does not ask for. Owns one watch an
- * address; who has not said otherwise serves, so that a server that cannot be asked is left to its
- * connection. Bounded: what is above the bound is not watched.
+ * Client-side health checking with `grpc.health.v1`, which grpc-js does not do itself. There is one
+ * health watch per address, up to a limit. An address counts as serving until it reports otherwise,
+ * so an unreachable server is handled through its connection state.
  */
 import type { ChannelCredentials, Client, ClientReadableStream, ServiceError } from '@grpc/grpc-js';
 import type { Instance } from '../../client/index.js';
@@ -11,11 +11,13 @@ import { dialledWhileWanted } from '../../rpc/dial-policy.js';
 import { healthService } from '../../rpc/health-service.js';
 import { claimOf, type GrpcJs, type Health, type WatchHealth } from './shared-discovery.js';
 
-/** Of the question that servers are asked. */
+/** Options for `grpc.health.v1` health checking of a service's instances. */
 export interface HealthOptions {
-  /** As in HealthCheckRequest; empty, the default: the server as a whole. */
+  /**
+   * The `service` field of the HealthCheckRequest. Default: empty, which checks the whole server.
+   */
   readonly service?: string | undefined;
-  /** Of the connections that ask; default: without TLS. */
+  /** Credentials for the health check connections. Default: plaintext. */
   readonly credentials?: ChannelCredentials | undefined;
 }
 
@@ -66,9 +68,9 @@ const CHANNEL_OPTIONS = {
 };
 
 /**
- * `grpc.health.v1.Health/Watch` at one address, asked again with growing pauses whenever it ends. Its last
- * word stands until there is another. A server without that service counts as serving, and is not asked
- * again.
+ * Runs `grpc.health.v1.Health/Watch` against one address, and restarts it with exponential backoff
+ * whenever it ends. The last reported status applies until a new one arrives. A server without the
+ * health service counts as serving and is not checked again.
  */
 class AddressWatch implements Disposable {
   readonly #terms: AddressWatchTerms;

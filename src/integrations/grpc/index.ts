@@ -1,4 +1,7 @@
-/** The public surface of `rollcall/grpc`, listed by hand. Importing it opens and registers nothing. */
+/**
+ * Public entry point of `rollcall/grpc`, with explicitly listed exports. Importing it opens no
+ * connections and registers nothing.
+ */
 export type { HealthOptions } from './health.js';
 export { installResolver, type ResolverOptions } from './install.js';
 export type { GrpcLibrary, ServiceEndpoint } from './shared-discovery.js';

@@ -1,6 +1,7 @@
 /**
- * Makes grpc-js resolve `rollcall:///service` by a client's roll. One scheme has one client: of several
- * installs the last serves the channels that are made from then on; channels that are open keep theirs.
+ * A grpc-js name resolver for `rollcall:///service` targets, backed by a client's service
+ * discovery. Each scheme has one client: after a second install, new channels use the new client
+ * and existing channels keep the old one.
  */
 import type { ChannelOptions, experimental, MethodConfig, ServiceConfig } from '@grpc/grpc-js';
 import * as ours from '@grpc/grpc-js';
@@ -23,22 +24,33 @@ import {
   type RollNews,
 } from './shared-discovery.js';
 
-/** Of a resolver; `balancer` and `balancing` are those of the views that it makes. */
+/**
+ * Options for `installResolver`. `balancer` and `balancing` apply to the discovery views that the
+ * resolver creates.
+ */
 export interface ResolverOptions extends Pick<DiscoverOptions, 'balancer' | 'balancing'> {
-  /** The copy of grpc-js whose channels are to resolve; default: the one that this package depends on. */
+  /**
+   * The copy of grpc-js to install the resolver in. Default: the one that this package depends on.
+   */
   readonly grpc?: GrpcLibrary | undefined;
-  /** Of the targets; default `rollcall`. With two clients give each its own. */
+  /** URI scheme of the targets. Use a different scheme for each client. Default: `rollcall`. */
   readonly scheme?: string | undefined;
-  /** Watch `grpc.health.v1` of each address and leave out those that do not serve. Default false. */
+  /**
+   * If set, watches `grpc.health.v1` on each instance and excludes those that are not serving.
+   * Default: false.
+   */
   readonly health?: boolean | HealthOptions | undefined;
-  /** What to pick by: a key, a role, tags. */
+  /** Derives the pick options (affinity key, role, tags) from a call's metadata. */
   readonly pick?: ((metadata: ours.Metadata) => PickOptions) | undefined;
   /**
-   * Which statuses count against an instance; default: UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and
-   * DATA_LOSS.
+   * Returns whether a status code counts as a failure of the instance. Default: UNKNOWN,
+   * DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
    */
   readonly isFailure?: ((code: number) => boolean) | undefined;
-  /** Given each view that is made, one a service, as to `instrument` it; the channels close it. */
+  /**
+   * Called with each discovery view that the resolver creates (one per service), for example to
+   * `instrument` it. The view is closed with its last channel.
+   */
   readonly onView?: ((view: Discovery) => void) | undefined;
 }
 
@@ -56,10 +68,12 @@ const SCHEME = 'rollcall';
 const SCHEME_FORM = /^[A-Za-z][A-Za-z0-9+.-]*$/;
 
 /**
- * From now on channels of grpc-js resolve `rollcall:///<service>` by this client.
+ * Installs a resolver so that new grpc-js channels resolve `rollcall:///<service>` through this
+ * client.
  *
+ * @example
  * ```ts
- * installResolver(roll);
+ * installResolver(client);
  * const orders = new OrdersClient('rollcall:///orders', credentials.createInsecure());
  * ```
  */
@@ -79,7 +93,10 @@ export function installResolver(client: Client, options: ResolverOptions = {}): 
   grpc.experimental.registerResolver(scheme, resolver);
 }
 
-/** Who picks by role or tags needs a connection to whoever has them. */
+/**
+ * Disables subsetting, because picks by role or tags may need a connection to any instance. Throws
+ * if a subset was requested.
+ */
 function wholeRoll(balancing: DiscoverOptions['balancing']): DiscoverOptions['balancing'] {
   const { subset = 0 } = balancing ?? {};
   if (subset === 0) return { ...balancing, subset };
@@ -88,16 +105,18 @@ function wholeRoll(balancing: DiscoverOptions['balancing']): DiscoverOptions['ba
   throw new RollcallError('INVALID_ARGUMENT', problem);
 }
 
-/**
- * The resolver that grpc-js makes for each channel. It holds a roll from the first call of
- * `updateResolution` until `destroy`, which may come again; results are told in a turn of their own, and
- * only when they differ from the last: grpc-js rebuilds its balancer at each.
- */
+/** The resolver listener of grpc-js, whose shape depends on the version. */
 type Listener = ListenerFunction | ListenerObject;
 type Target = experimental.GrpcUri;
-/** What is the same for every service. */
+/** The policy options that are the same for every service. */
 type CallTerms = Omit<PolicyTerms, 'view'>;
 
+/**
+ * Creates the resolver class that grpc-js instantiates for each channel. A resolver subscribes to
+ * its service from the first `updateResolution` until `destroy`, and may be restarted after that.
+ * Results are delivered in a later event-loop iteration and only if they changed, because grpc-js
+ * rebuilds its load balancer for each one.
+ */
 function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
   return class RollResolver implements experimental.Resolver {
     readonly #service: string;
@@ -116,8 +135,10 @@ function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
     }
 
     /**
-     * With a proxy in the environment grpc-js would ask that for a host of the service's name, and never ask us: unless it
-     * cannot read a host in the target. This is what it calls before it looks; a resolver is made after.
+     * Returns the service name, and rewrites the target so that it has no parsable host. Otherwise,
+     * with a proxy in the environment, grpc-js would send the service name to the proxy and never
+     * use this resolver. grpc-js calls this before its proxy check and before it creates the
+     * resolver.
      */
     static getDefaultAuthority(target: Target): string {
       const service = serviceOf(target);
@@ -125,7 +146,10 @@ function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
       return service;
     }
 
-    /** Asked again at every lost connection; the roll is pushed, so there is nothing newer to fetch. */
+    /**
+     * Subscribes on the first call. grpc-js calls this again after every lost connection, but
+     * updates are pushed, so there is nothing to refetch.
+     */
     updateResolution(): void {
       this.#roll ??= follow(this.#service, (news) => {
         this.#news = news;
@@ -158,7 +182,8 @@ function resultOf({ finding, policy, view }: RollNews, base: Base, calls: CallTe
   const config = balancingConfig(base, policy, { ...calls, view: view! });
   const isOurs = config.loadBalancingConfig.some((one) => ROLL_POLICY in one);
   if (isOurs) return { endpoints: instances.map(endpointOf), config, note };
-  // The policies of grpc-js call every address that they get, and ignore weights.
+  // Built-in grpc-js policies use every address and ignore weights, so pass only those that should
+  // receive traffic.
   const called = effectiveEndpoints(routed, splitOf(view!.settings), { maxWeight: 'none' });
   if (called.length > 0) return { endpoints: called.map(endpointOf), config, note };
   const unavailable = `no instance of ${view!.service} that receives traffic reports SERVING`;
@@ -170,7 +195,10 @@ function unavailableResult(base: Base, finding: { readonly unavailable: string }
   return { endpoints: [], config, note: finding.unavailable };
 }
 
-/** What a balancer can see of it; one that came back under its id may be another process. */
+/**
+ * Returns a key that changes whenever the result matters to a load balancer. It includes the
+ * incarnation, because an instance with the same ID may be a new process.
+ */
 function fingerprintOf({ endpoints, config }: Result): string {
   const each = endpoints.map(({ instance }) => {
     const { id, address, port, weight, zone, incarnation, cluster } = instance;
@@ -179,7 +207,9 @@ function fingerprintOf({ endpoints, config }: Result): string {
   return JSON.stringify([each, config.loadBalancingConfig]);
 }
 
-/** Brackets hold an IPv6 address, or else nothing that can be a host. */
+/**
+ * Prefix that makes a target unparsable as a host, because brackets must contain an IPv6 address.
+ */
 const NO_HOST = '[]';
 
 function serviceOf(target: Target): string {
@@ -193,7 +223,10 @@ interface Succeeded<T> {
   readonly value: T;
 }
 
-/** Of grpc-js from 1.14 on. It says whether the balancer took the result: ours are made to be taken. */
+/**
+ * Resolver listener of grpc-js 1.14 and later. It returns whether the load balancer accepted the
+ * result, which is always the case here.
+ */
 type ListenerFunction = (
   endpoints: Succeeded<Result['endpoints']>,
   attributes: Readonly<Record<string, unknown>>,
@@ -201,7 +234,7 @@ type ListenerFunction = (
   note: string,
 ) => boolean;
 
-/** Of grpc-js up to 1.13. It has no place for a note. */
+/** Resolver listener of grpc-js 1.13 and earlier, which takes no resolution note. */
 interface ListenerObject {
   onSuccessfulResolution(
     endpoints: Result['endpoints'],
@@ -212,7 +245,10 @@ interface ListenerObject {
   ): void;
 }
 
-/** No attributes: they become part of what a connection is known by, and a change would redial all. */
+/**
+ * Passes a result to either kind of listener. It sends no attributes, because they are part of a
+ * subchannel's identity and a change would reconnect all subchannels.
+ */
 function tell(listener: Listener, { endpoints, config, note }: Result): void {
   if (typeof listener === 'function')
     listener({ ok: true, value: endpoints }, {}, { ok: true, value: config }, note);
@@ -221,10 +257,13 @@ function tell(listener: Listener, { endpoints, config, note }: Result): void {
 
 type Base = Partial<ServiceConfig>;
 
-/** One connection, to the first on the roll that can be reached. */
+/**
+ * Name of the service policy that maps to grpc-js's `pick_first`: one connection, to the first
+ * reachable instance.
+ */
 const FIRST = 'pick-first';
 
-/** What the channel says, in the form that grpc-js itself makes of it. */
+/** Parses the channel's `grpc.service_config` option into the form that grpc-js uses internally. */
 function channelConfig({ experimental }: GrpcJs, options: ChannelOptions): Base {
   const text = options['grpc.service_config'];
   if (typeof text !== 'string') return {};
@@ -238,8 +277,9 @@ function channelConfig({ experimental }: GrpcJs, options: ChannelOptions): Base 
 }
 
 /**
- * The channel's own word (`grpc.service_config`) comes first, then the view's balancing, but for the one policy that is grpc-js's
- * own. `policy`: of the service's settings.
+ * Builds the service config. The channel's own `grpc.service_config` takes precedence. Otherwise
+ * the view's load balancing is used, unless the service's `policy` setting is `pick-first`, which
+ * grpc-js implements itself.
  */
 function balancingConfig(base: Base, policy: string, terms: PolicyTerms): ServiceConfig {
   const { loadBalancingConfig: own = [] } = base;

@@ -1,6 +1,6 @@
 /**
- * One view of a service for all channels to it: opened by the first that follows, closed with the last.
- * Invariant: nothing is watched that nobody follows.
+ * Shares one discovery view per service among all gRPC channels. The view is opened for the first
+ * subscriber and closed after the last. Invariant: no service is watched without a subscriber.
  */
 import type { ServiceConfig } from '@grpc/grpc-js';
 import { isRoutable, route } from '../../catalog/routing.js';
@@ -9,15 +9,15 @@ import type { Discovery, Instance, InstanceSet } from '../../client/index.js';
 
 export interface RollNews {
   readonly finding: Finding;
-  /** Of the service's settings; empty: none. */
+  /** The load-balancing policy in the service settings, or empty if none is set. */
   readonly policy: string;
-  /** There when somebody was found. */
+  /** The discovery view. It is always set if instances were found. */
   readonly view: Discovery | undefined;
 }
 
 export type RollListener = (news: RollNews) => void;
 
-/** Which of the instances say that they serve; asks as long as it is not disposed. */
+/** Tracks which instances report SERVING through gRPC health checks, until it is disposed. */
 export interface Health extends Disposable {
   follow(instances: readonly Instance[]): void;
   isServing(instance: Instance): boolean;
@@ -25,12 +25,15 @@ export interface Health extends Disposable {
 
 export type WatchHealth = (onChange: () => void) => Health;
 
-/** A channel whose roll was not heard of in this time says so, instead of letting calls wait. */
+/**
+ * If the instance list has not loaded within this time, the channel fails its calls instead of
+ * queueing them.
+ */
 const HEARD_WITHIN_MS = 10_000;
 
 export interface RollsHost {
   readonly discover: (service: string) => Discovery;
-  /** What it throws makes the service unavailable. */
+  /** Called with each new view. If it throws, the service is reported as unavailable. */
   readonly onView: (view: Discovery) => void;
   readonly watchHealth: WatchHealth | undefined;
 }
@@ -42,7 +45,7 @@ export function followRolls(host: RollsHost): Follow {
   return (service, listener) => {
     const roll = byService.get(service) ?? new ServiceRoll(service, host);
     byService.set(service, roll);
-    // Who follows twice is told twice.
+    // Wrap the listener, so that subscribing the same function twice creates two subscriptions.
     const own: RollListener = (news) => listener(news);
     roll.add(own);
     return {
@@ -57,7 +60,7 @@ class ServiceRoll {
   readonly #service: string;
   readonly #listeners = new Set<RollListener>();
   readonly #health: Health | undefined;
-  /** By id: who says that he does not serve, and would be called. */
+  /** Handles that exclude subset members that report not serving, by instance ID. */
   readonly #avoided = new Map<string, Disposable>();
   #discovery: Discovery | undefined;
   #subscription: Disposable | undefined;
@@ -74,7 +77,7 @@ class ServiceRoll {
       this.#subscription = this.#discovery.subscribe((set) => this.#onSet(set));
       this.#silence = setTimeout(() => this.#onSilence(), HEARD_WITHIN_MS).unref();
     } catch (error) {
-      // A name that no service can have, or a client that was closed.
+      // The service name is invalid, or the client is closed.
       this.#show({ unavailable: error instanceof Error ? error.message : String(error) });
     }
   }
@@ -84,13 +87,13 @@ class ServiceRoll {
     if (this.#news !== undefined) listener(this.#news);
   }
 
-  /** Whether it was the last. */
+  /** Removes a listener. Returns true if it was the last one, in which case the view is closed. */
   remove(listener: RollListener): boolean {
     if (!this.#listeners.delete(listener) || this.#listeners.size > 0) return false;
     clearTimeout(this.#silence);
     this.#subscription?.[Symbol.dispose]();
     this.#health?.[Symbol.dispose]();
-    // It fails only when the client is closing, which closes it as well.
+    // Ignore errors. Closing fails only while the client is closing, which closes the view anyway.
     this.#discovery?.close().catch(() => {});
     return true;
   }
@@ -110,7 +113,10 @@ class ServiceRoll {
     else if (this.#set.state === 'CLOSED' && this.#news === undefined) this.#onSilence();
   }
 
-  /** With a subset no others are asked, and who does not serve leaves his place to another. */
+  /**
+   * Updates which instances are health-checked. With subsetting, only the subset is checked, and an
+   * instance that is not serving gives up its slot.
+   */
   #ask(health: Health, { instances }: InstanceSet): void {
     const up = new Map(instances.filter(isRoutable).map((instance) => [instance.id, instance]));
     const view = this.#discovery!;
@@ -141,13 +147,16 @@ class ServiceRoll {
   }
 }
 
-/** As grpc-js has it, and the instance beside it for balancers that look: weight, zone, tags. */
+/**
+ * A grpc-js endpoint with its instance attached, for load balancers that use its weight, zone or
+ * tags.
+ */
 export interface ServiceEndpoint {
   readonly addresses: { readonly host: string; readonly port: number }[];
   readonly instance: Instance;
 }
 
-/** In the terms of grpc-js, as far as its generations agree. */
+/** A resolver result in a form that works with all supported grpc-js versions. */
 export interface Result {
   readonly endpoints: ServiceEndpoint[];
   readonly config: ServiceConfig;
@@ -158,15 +167,16 @@ type Finding =
   | {
       /** The instances to connect to. A pick by tag can select any of them. */
       readonly instances: readonly Instance[];
-      /** Those of them that `route` selects without a filter. */
+      /** The subset of `instances` that `route` selects without a filter. */
       readonly routed: readonly Instance[];
       readonly note: string;
     }
   | { readonly unavailable: string };
 
 /**
- * What a view of a service means for a channel: instances that take calls, or a reason why there are none. `undefined`: what was known
- * stands, since losing the cluster alone never takes an address away.
+ * Converts a view's instance list to the instances that can take calls, or the reason why there are
+ * none. Returns undefined to keep the previous result, because losing contact with the cluster must
+ * never remove addresses.
  */
 function findingOf(
   { service, settings }: Discovery,
@@ -191,19 +201,22 @@ export function endpointOf(instance: Instance): ServiceEndpoint {
   return { addresses: [{ host: instance.address, port: instance.port }], instance };
 }
 
-/** One claim on a place: who claims it anew is another process, or may be, and is asked and connected to anew. */
+/**
+ * Returns a key for one registration at one address. A new registration there may be a new process,
+ * so it gets a new connection and health check.
+ */
 export function claimOf({ address, port, incarnation, cluster }: Instance): string {
   return `${address} ${port} ${incarnation} ${cluster}`;
 }
 
 /**
- * grpc-js as this folder uses it. Its experimental part differs between generations; every difference is
- * looked for when it is met, never taken from a version number.
+ * The grpc-js module. Its experimental API differs between versions, and the differences are
+ * handled by feature detection, never by version number.
  */
 
 export type GrpcJs = typeof import('@grpc/grpc-js');
 
-/** What `import * as grpc from '@grpc/grpc-js'` gives, of any release from 1.10 on. */
+/** The module object from `import * as grpc from '@grpc/grpc-js'`, version 1.10 or later. */
 export interface GrpcLibrary {
   readonly experimental: object;
   readonly credentials: object;
@@ -218,7 +231,10 @@ const NEEDED = [
   'parseDuration',
 ];
 
-/** Its type is that of our own copy; nothing is used of it that the older generation lacks. */
+/**
+ * Checks that a grpc-js module has the required experimental APIs, and casts it to the bundled
+ * version's type. Only APIs that older versions also have are used.
+ */
 export function grpcJsOf(library: GrpcLibrary): GrpcJs {
   const missing = NEEDED.filter((name) => !(name in library.experimental));
   if (missing.length === 0) return library as GrpcJs;

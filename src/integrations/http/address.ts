@@ -1,4 +1,4 @@
-/** Where an instance's HTTP server is: pure. */
+/** Derives an instance's HTTP address, and rewrites its redirect locations. */
 
 import { isRoutable } from '../../catalog/routing.js';
 import type { Instance } from '../../client/index.js';
@@ -7,9 +7,12 @@ import { TLS_PROTOCOLS } from '../../model/instance.js';
 
 export interface HttpAddress {
   readonly isSecure: boolean;
-  /** host:port, an IPv6 literal in brackets. */
+  /** The URL authority as host:port, with IPv6 addresses in brackets. */
   readonly authority: string;
-  /** In front of every path: empty, or "/" and more, without one at its end. */
+  /**
+   * The base path to prepend to every request: empty, or starting with "/" and without a trailing
+   * slash.
+   */
   readonly base: string;
 }
 
@@ -26,23 +29,26 @@ export function originOf({ isSecure, authority }: HttpAddress): string {
   return `${isSecure ? 'https' : 'http'}://${authority}`;
 }
 
-/** One stay in one role: when any of it is another, sockets that were opened before are not for it any more. */
+/**
+ * Returns the connection pool key of an instance: its address, registration and role. If any of
+ * these changes, existing sockets must not be reused.
+ */
 export function stayOf(instance: Instance): string {
   const { isSecure, authority } = httpAddressOf(instance);
   const { createRevision, ordinal, cluster, tags } = instance;
   return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, tags.role ?? '']);
 }
 
-/** Whether its sockets are kept for further requests. */
+/** Returns true if the instance's idle sockets should be kept alive for reuse. */
 export function isOpenFor(instance: Instance): boolean {
   return isRoutable(instance) || instance.state === 'STARTING';
 }
 
 /**
- * Where an answer sends its caller, in the caller's own terms. An instance knows its address and its base path, its
- * caller the name of the service and the paths below that base. As a reverse proxy does: what stays below the base stays
- * with the service, anything else is named in full. `path`: as the instance was asked for it, with the base. What is no URL stands as
- * it is.
+ * Rewrites a Location header as a reverse proxy does. The instance knows its address and base path,
+ * while the caller knows only the service name and the paths under that base. A location under the
+ * base becomes a service-relative path, and any other becomes an absolute URL. An invalid URL is
+ * returned unchanged. `path` is the requested path, including the base.
  */
 export function locationFor(location: string, place: HttpAddress, path: string): string {
   const own = originOf(place);
@@ -53,11 +59,11 @@ export function locationFor(location: string, place: HttpAddress, path: string):
   const isBelow = target.pathname === prefix || target.pathname.startsWith(`${prefix}/`);
   if (target.origin !== base.origin || !isBelow) return target.href;
   const below = target.pathname.slice(prefix.length) || '/';
-  // Two slashes in front would name a host.
+  // A leading "//" would be parsed as a host, so prefix it with "/.".
   return `${below.startsWith('//') ? '/.' : ''}${below}${target.search}${target.hash}`;
 }
 
-/** Names and values in turn, as they came over the wire. */
+/** Rewrites the Location values in a raw header list, in which names and values alternate. */
 export function relocated<T extends Buffer | string>(
   raw: readonly T[],
   locate: (location: string) => string,

@@ -1,7 +1,8 @@
 /**
- * An undici Dispatcher whose hosts are services: `http://web.rollcall/path` goes to an instance of `web`,
- * picked for each request. Every other origin goes where `fetch` would send it without us. What it opened it closes,
- * and nothing of it keeps a process alive.
+ * An undici Dispatcher that load-balances over services: `http://web.rollcall/path` goes to an
+ * instance of `web` that is picked per request. Requests to any other origin are sent as `fetch`
+ * would send them by default. The dispatcher closes everything that it opened and never keeps the
+ * process alive.
  */
 import { type Duplex, Readable } from 'node:stream';
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
@@ -22,20 +23,24 @@ import { ServicePools } from './pools.js';
 type Request = Dispatcher.DispatchOptions;
 type Done = () => void;
 
-/** Of a dispatcher. */
+/** Options for `createDispatcher` and `createFetch`. */
 export interface DispatcherOptions {
-  /** What to pick by: a key, a role, tags. */
+  /** Returns the pick options for a request: a hash key, a role or tags. */
   readonly pick?: ((request: Request) => PickOptions) | undefined;
-  /** Which answers count against an instance; default: 500 and above. */
+  /** Decides which HTTP status codes count as a failure of the instance. Default: 500 and above. */
   readonly isFailure?: ((statusCode: number) => boolean) | undefined;
-  /** Attempts in all of what may be sent again. Default 3. */
+  /** Maximum number of attempts for a retryable request, including the first. Default 3. */
   readonly maxAttempts?: number | undefined;
   /**
-   * For the head of an answer: an instance that takes longer has failed, and what may be done twice is sent elsewhere.
-   * Default: undici's `headersTimeout` ends the request.
+   * Per-attempt timeout for the response headers, in milliseconds. An instance that takes longer
+   * has failed, and an idempotent request is retried on another instance. By default, undici's
+   * `headersTimeout` fails the whole request.
    */
   readonly attemptTimeoutMs?: number | undefined;
-  /** Of the pools, one an instance: TLS, connections, timeouts. A connection may take 2 s to open. */
+  /**
+   * undici options for the connection pool of each instance: TLS, connection count and timeouts.
+   * The connect timeout defaults to 2 s.
+   */
   readonly pool?: Pool.Options | undefined;
 }
 
@@ -49,7 +54,10 @@ const NAMES: NamesOf<DispatcherOptions> = {
 const ATTEMPTS_MAX = 3;
 const CONNECT_TIMEOUT_MS = 2_000;
 const SERVICE_HOST = /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i;
-/** A Dispatcher over a service or a client's services. Closing it closes its sockets, not the view it was given. */
+/**
+ * A Dispatcher for one service or for all services of a client. Closing it closes its sockets, but
+ * not a `Discovery` that was passed in.
+ */
 export class ServiceDispatcher extends Dispatcher {
   readonly #source: Client | Discovery;
   readonly #options: DispatcherOptions;
@@ -119,7 +127,8 @@ export class ServiceDispatcher extends Dispatcher {
     const pool: Pool.Options = { connectTimeout: CONNECT_TIMEOUT_MS, ...this.#options.pool };
     const opened = new ServicePools(this.#discover(name), pool, (each) => this.#forward(each));
     const unused = this.#services.set(name, opened);
-    // Its last requests end first; it fails only when the client is closing, which closes it as well.
+    // Close the evicted service after its in-flight requests finish. This fails only if the client
+    // is closing, which closes the view anyway.
     unused
       ?.close()
       .then(() => unused.discovery.close())
@@ -127,7 +136,10 @@ export class ServiceDispatcher extends Dispatcher {
     return opened;
   }
 
-  /** URLs have their hosts in lower case. */
+  /**
+   * Returns the view of the named service. Names are compared case-insensitively, because URL hosts
+   * are lowercase.
+   */
   #discover(name: string): Discovery {
     const source = this.#source;
     if (!isClient(source)) {
@@ -158,11 +170,14 @@ export class ServiceDispatcher extends Dispatcher {
 }
 
 /**
- * Made of a client, it reaches every service by name. Made of a discovery, it reaches that service only, and closing
- * the dispatcher leaves the discovery open.
+ * Creates an undici Dispatcher that sends requests for `http://SERVICE.rollcall` to the service's
+ * instances. Given a client, it reaches every service by name. Given a `Discovery`, it reaches only
+ * that service, and closing the dispatcher leaves the `Discovery` open.
  *
+ * @throws {RollcallError} INVALID_ARGUMENT for an unknown option.
+ * @example
  * ```ts
- * const dispatcher = createDispatcher(roll);
+ * const dispatcher = createDispatcher(client);
  * const { body } = await request('http://orders.rollcall/today', { dispatcher });
  * ```
  */
@@ -174,7 +189,10 @@ export function createDispatcher(
   return new ServiceDispatcher(source, options);
 }
 
-/** Node's own `fetch` obeys `http_proxy` and its like only when told to. */
+/**
+ * Creates the dispatcher for origins that are not services. Like Node's own `fetch`, it honors
+ * `http_proxy` and related variables only if NODE_USE_ENV_PROXY is 1.
+ */
 function openOthers(): Dispatcher {
   return process.env.NODE_USE_ENV_PROXY === '1' ? new EnvHttpProxyAgent() : new Agent();
 }
@@ -194,11 +212,14 @@ function settle(ended: Promise<unknown>, callback: Done | undefined): Promise<vo
 }
 
 /**
- * Its sockets go with the discovery or client; there is nothing of its own to close.
+ * Creates a `fetch` function that load-balances over a service's instances. Given a `Discovery`, it
+ * resolves relative URLs against that service. It needs no cleanup, because its sockets close with
+ * the `Discovery` or client.
  *
+ * @example
  * ```ts
- * const orders = createFetch(roll.discover('orders'));
- * const answer = await orders('/today');
+ * const orders = createFetch(client.discover('orders'));
+ * const response = await orders('/today');
  * ```
  */
 export function createFetch(
@@ -215,11 +236,6 @@ export function createFetch(
   };
 }
 
-/**
- * One request over its attempts. Its handler hears of one beginning and one end, whatever happens between.
- * Invariant: every pick is reported once, with the time to the head of the response, when its body has
- * ended.
- */
 type Controller = Dispatcher.DispatchController;
 type Headers = Parameters<NonNullable<Handler['onResponseStart']>>[2];
 
@@ -236,12 +252,17 @@ interface Ask {
   readonly pick: PickOptions;
 }
 
+/**
+ * One request across all its attempts. The handler sees exactly one start and one end, however many
+ * retries occur. Invariant: every pick is reported once, when the response body has ended, with the
+ * time to the response headers as its latency.
+ */
 class Exchange {
   readonly #host: ExchangeHost;
   readonly #ask: Ask;
   readonly control: RequestControl;
   readonly #tried: string[] = [];
-  /** Attempts that have reached nobody. */
+  /** The number of attempts that failed before anything was sent. */
   #refused = 0;
   #attempt: Attempt | undefined;
 
@@ -251,12 +272,18 @@ class Exchange {
     this.control = new RequestControl((reason) => this.#onAbort(reason));
   }
 
-  /** Before anything is waited for, so that the caller can abort from then on. */
+  /**
+   * Notifies the handler that the request has started. It is called before any waiting, so that the
+   * caller can abort from then on.
+   */
   begin(): void {
     this.#ask.handler.onRequestStart?.(this.control, undefined);
   }
 
-  /** Whether its pool takes more requests at once. */
+  /**
+   * Picks an instance and sends the request. Returns whether the instance's pool can take more
+   * requests immediately.
+   */
   send(): boolean {
     if (this.control.aborted) return true;
     const picked = this.#pick(false);
@@ -265,7 +292,7 @@ class Exchange {
     return true;
   }
 
-  /** The end, unless it has ended. */
+  /** Fails the request, unless it has already ended. */
   fail(error: Error): void {
     if (!this.control.end()) return;
     this.#ask.handler.onResponseError?.(this.control, error);
@@ -309,13 +336,16 @@ class Exchange {
     }
   }
 
-  /** The failure says more than "nothing left to pick". */
+  /**
+   * Retries a failed attempt or fails the request. The caller gets the attempt's error, which is
+   * more informative than "no instance left to pick".
+   */
   #onFailed(failed: Failed): void {
     this.control.follow(undefined);
     const { maxAttempts, attemptTimeoutMs } = this.#host;
     const made = this.#tried.length;
     const hasOwnTime = attemptTimeoutMs !== undefined;
-    // Longer each time.
+    // After a local resource limit error, back off for longer with each attempt.
     const pauseMs = limitIn(failed.error) === undefined ? 0 : LIMITED_PAUSE_MS * made;
     if (!failed.isSent && pauseMs === 0) this.#refused++;
     const isLast = wasLastAttempt(maxAttempts, { made, refused: this.#refused });
@@ -325,7 +355,7 @@ class Exchange {
     else this.#sendAgain(failed);
   }
 
-  /** Unless its caller has left meanwhile. */
+  /** Retries on another instance, unless the caller has aborted in the meantime. */
   #sendAgain({ isSent, error }: Failed): void {
     if (this.control.aborted) return;
     const picked = this.#pick(isSent);
@@ -333,7 +363,10 @@ class Exchange {
     else this.#sendTo(picked);
   }
 
-  /** Nothing is written yet: the caller need not wait for a connection to end its request. */
+  /**
+   * Handles an abort before anything was written. The request ends immediately, without waiting for
+   * a connection.
+   */
   #onAbort(reason: Error): void {
     this.#attempt?.abandon(reason);
     this.#ask.handler.onResponseError?.(this.control, reason);
@@ -343,10 +376,10 @@ class Exchange {
 interface AttemptTerms {
   readonly control: RequestControl;
   readonly handler: Handler;
-  /** Of a redirect: as its caller has to follow it. */
+  /** Rewrites the `Location` header of a redirect into a URL that the caller can follow. */
   readonly locate: (location: string) => string;
   readonly isFailure: ((statusCode: number) => boolean) | undefined;
-  /** Of the instance. */
+  /** Returns whether a failure counts against the instance. */
   readonly isFault: (failed: Failed) => boolean;
   readonly onFailed: (failed: Failed) => void;
 }
@@ -366,7 +399,10 @@ class Attempt implements Handler {
     this.#terms = terms;
   }
 
-  /** By its caller, which is the instance's fault only when the time was up. */
+  /**
+   * Reports an attempt that the caller aborted. It counts against the instance only if the abort
+   * was a timeout.
+   */
   abandon(reason: Error): void {
     this.#report(isTimeout(reason) ? 'error' : 'cancelled');
   }
@@ -416,7 +452,10 @@ class Attempt implements Handler {
     else if (control.end()) handler.onResponseError?.(control, error);
   }
 
-  /** An abort is reported before what comes of it. */
+  /**
+   * Reports the attempt's result to the load balancer once. An abort is reported first, so the
+   * error that it causes is ignored.
+   */
   #report(result: CallResult, latencyMs?: number): void {
     if (this.#isReported) return;
     this.#isReported = true;
@@ -425,13 +464,13 @@ class Attempt implements Handler {
 }
 
 /**
- * What a caller holds of its request: the same through all attempts. It passes on to the attempt under way;
- * an abort that comes when there is none ends the request at once.
+ * The controller that the caller holds for a request, which stays the same across attempts. It
+ * delegates to the current attempt. An abort while there is none ends the request immediately.
  */
 class RequestControl implements Controller {
   readonly #onAbort: (reason: Error) => void;
   #current: Controller | undefined;
-  /** The answer has a location that its caller has to read differently. */
+  /** Set if the response has a `Location` header that must be rewritten for the caller. */
   locate: ((location: string) => string) | undefined;
   #reason: Error | null = null;
   #isOver = false;
@@ -477,13 +516,16 @@ class RequestControl implements Controller {
     this.#current?.resume();
   }
 
-  /** An attempt is being written; one of a request that was aborted goes no further. Undefined: it has failed, and another may follow. */
+  /**
+   * Sets the controller of the attempt that is being sent, and aborts it if the request was already
+   * aborted. Undefined means that the attempt failed and a retry may follow.
+   */
   follow(controller: Controller | undefined): void {
     this.#current = controller;
     if (this.#reason !== null) controller?.abort(this.#reason);
   }
 
-  /** Whether it had not ended before. */
+  /** Marks the request as finished. Returns false if it already was. */
   end(): boolean {
     const wasOver = this.#isOver;
     this.#isOver = true;
@@ -493,7 +535,10 @@ class RequestControl implements Controller {
 
 type Handler = Dispatcher.DispatchHandler;
 
-/** What undici called before 7. The `fetch` of Node still has it, and undici 8 refuses it. */
+/**
+ * The handler interface from before undici 7. Node's `fetch` still uses it, and undici 8 rejects
+ * it.
+ */
 interface OldForm {
   onConnect?(abort: (reason?: Error) => void): void;
   onUpgrade?(status: number, headers: Buffer[], socket: Duplex): void;
@@ -504,7 +549,7 @@ interface OldForm {
   onError?(error: Error): void;
 }
 
-/** A handler in the old form, in the one that undici has now. */
+/** Adapts a legacy handler to undici's current handler interface. */
 function inNewForm(handler: Handler): Handler {
   if (handler.onRequestStart !== undefined) return handler;
   const old = handler as OldForm;
@@ -527,34 +572,40 @@ function inNewForm(handler: Handler): Handler {
   } as Handler;
 }
 
-/** Names and values in turn, as they came over the wire. */
+/** Returns the raw headers as alternating names and values, as they were received. */
 function rawOf<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
   return (headers ?? []) as T[];
 }
 
 /**
- * What may be sent again, and where that is the instance's fault: pure. A request of which nothing was
- * written is sent elsewhere whatever it is; any other only when twice is as good as once.
+ * The HTTP methods that are safe to repeat. A request of which nothing was written is retried on
+ * another instance regardless of its method; any other request is retried only if it is idempotent.
  */
 const IDEMPOTENT: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE']);
-/** The caller's own doing, whichever instance it was to go to. */
+/** Error codes caused by the caller's request, which would fail on any instance. */
 const CALLERS: ReadonlySet<string> = new Set([
   'UND_ERR_INVALID_ARG',
   'UND_ERR_NOT_SUPPORTED',
   'UND_ERR_REQ_CONTENT_LENGTH_MISMATCH',
 ]);
-/** Before a request is sent again for which its caller had no descriptor or port: others have to end first. */
+/**
+ * Base delay before retrying a request that failed for lack of a file descriptor or local port.
+ * Other requests must finish first.
+ */
 const LIMITED_PAUSE_MS = 50;
-/** Ours: the pool was retired between pick and dispatch. */
+/** Error codes that mean that the dispatcher retired the pool between the pick and the dispatch. */
 const OURS: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
-/** The connection broke. */
+/** Error codes that mean that the connection was lost. */
 const BROKEN: readonly string[] = ['ECONNRESET', 'ECONNABORTED', 'EPIPE', 'UND_ERR_SOCKET'];
 
-/** No answer in time: that of the request, unless each attempt has its own. */
+/**
+ * The error code for a response header timeout. It applies to the whole request unless
+ * `attemptTimeoutMs` is set.
+ */
 const LATE = 'UND_ERR_HEADERS_TIMEOUT';
 
 interface Failed {
-  /** Some of it may have been written. */
+  /** True if part of the request may have been written to the socket. */
   readonly isSent: boolean;
   readonly error: Error;
 }
@@ -562,11 +613,14 @@ interface Failed {
 function isInstancesFault({ body }: Request, { error }: Failed): boolean {
   const code = codeOf(error);
   if (CALLERS.has(code) || OURS.has(code) || limitIn(error) !== undefined) return false;
-  // What was to be sent could not be read.
+  // An error from reading the request body is not the instance's fault.
   return !(body instanceof Readable && body.errored === error);
 }
 
-/** `hasOwnTime`: the attempt; then there is some left for another. */
+/**
+ * Returns whether a failed attempt may be retried. A header timeout is retryable only with
+ * `hasAttemptTimeout`, because otherwise the request's time is used up.
+ */
 function maySendAgain(request: Request, failed: Failed, hasOwnTime: boolean): boolean {
   const code = codeOf(failed.error);
   if (!failed.isSent) return !CALLERS.has(code);
@@ -575,7 +629,10 @@ function maySendAgain(request: Request, failed: Failed, hasOwnTime: boolean): bo
   return isIdempotent && isReplayable(request.body) && isOver;
 }
 
-/** A stream or an iterable has been read by then. */
+/**
+ * Returns whether a request body can be sent again. A stream or an iterable is consumed by the
+ * first attempt.
+ */
 function isReplayable(body: unknown): boolean {
   return (
     body === null || body === undefined || typeof body === 'string' || ArrayBuffer.isView(body)

@@ -1,4 +1,7 @@
-/** The public surface of `rollcall/http`, listed by hand. It needs undici; `rollcall/http/agent` does not. */
+/**
+ * The public API of `rollcall/http`, exported explicitly. It requires undici; `rollcall/http/agent`
+ * does not.
+ */
 export { type AgentOptions, createAgent, type ServiceAgent } from './agent/index.js';
 export {
   createDispatcher,

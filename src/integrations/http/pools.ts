@@ -1,7 +1,8 @@
 /**
- * A pool of connections for each instance that requests were sent to. A pool whose instance left, drains,
- * moved or changed its role is retired: it gets no new request and is closed after its last one. Bounded in
- * number and time: a retired pool that is still busy then is destroyed.
+ * One connection pool per instance that has received requests. When an instance deregisters,
+ * drains, moves or changes its role, its pool is retired: it gets no new requests and closes after
+ * its last one. Retired pools are limited in number and time, and one that exceeds a limit is
+ * destroyed.
  */
 import { errors, Pool } from 'undici';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../client/index.js';
@@ -19,7 +20,7 @@ export class Pools {
   readonly #options: Pool.Options;
   readonly #onOpen: PoolWatcher;
   readonly #byId = new Map<string, Opened>();
-  /** In the order of their retirement. */
+  /** The retired pools that are still draining, oldest first. */
   readonly #retired = new Map<Pool, Promise<void>>();
 
   constructor(options: Pool.Options, onOpen: PoolWatcher) {
@@ -38,7 +39,7 @@ export class Pools {
     return pool;
   }
 
-  /** Retires those that are for none of these. */
+  /** Retires every pool that does not belong to one of these instances. */
   keep(instances: readonly Instance[]): void {
     if (this.#byId.size === 0) return;
     const byId = new Map(instances.map((instance) => [instance.id, instance]));
@@ -50,7 +51,7 @@ export class Pools {
     }
   }
 
-  /** After the last request of each. */
+  /** Closes all pools after their in-flight requests have finished. */
   async close(): Promise<void> {
     this.keep([]);
     await Promise.all(this.#retired.values());
@@ -68,7 +69,7 @@ export class Pools {
       clearTimeout(timer);
       this.#retired.delete(pool);
     };
-    // It rejects when it was destroyed meanwhile.
+    // `close()` rejects if the pool is destroyed in the meantime.
     this.#retired.set(pool, pool.close().then(over, over));
     const [oldest] = this.#retired.keys();
     if (this.#retired.size > RETIRED_POOLS_MAX) this.#cutOff(oldest!);
@@ -76,12 +77,15 @@ export class Pools {
 
   #cutOff(pool: Pool): void {
     this.#retired.delete(pool);
-    // There is nobody to tell: its requests have failed by themselves.
+    // Ignore errors: the pool's requests fail on their own, and there is no one else to notify.
     pool.destroy().catch(() => undefined);
   }
 }
 
-/** One service behind a dispatcher: its view, and pools for those of its instances that were called. */
+/**
+ * One service behind a dispatcher: its discovery view, and a connection pool for each instance that
+ * was called.
+ */
 export class ServicePools extends Pools {
   readonly discovery: Discovery;
   readonly #subscription: Disposable;
@@ -98,7 +102,10 @@ export class ServicePools extends Pools {
     return this.discovery.state !== 'PENDING';
   }
 
-  /** A view that was closed would open pools that nobody retires. */
+  /**
+   * Picks an instance. Throws if the view is closed, because pools opened after that would never be
+   * retired.
+   */
   acquire(options: AcquireOptions): PickHandle {
     const { service, state } = this.discovery;
     if (state === 'CLOSED') throw new errors.ClientClosedError(`the view of ${service} was closed`);

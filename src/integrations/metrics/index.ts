@@ -1,4 +1,4 @@
-/** `rollcall/metrics`: what callers see of a service, for Prometheus. */
+/** `rollcall/metrics`: Prometheus metrics for the client-side view of a service. */
 
 export type { MetricRegistry } from './instrument.js';
 export { type Instrumented, type InstrumentOptions, instrument } from './instrument.js';

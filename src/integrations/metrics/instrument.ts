@@ -1,6 +1,7 @@
 /**
- * Views of services as metrics of a registry of prom-client, whichever copy of it the application has: nothing of the
- * library is loaded here. Refuses what would make a scrape wrong: two views of a service under one name.
+ * Exports service views as metrics in a prom-client registry. It works with the application's own
+ * copy of prom-client and never loads the library itself. It rejects two views of one service under
+ * the same prefix, which would produce duplicate series.
  */
 import type { Metric, Registry } from 'prom-client';
 import type * as api from '../../client/index.js';
@@ -9,15 +10,18 @@ import { checkNames } from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
 import type { InstanceState } from '../../model/instance.js';
 
-/** Where the metrics of a view go. */
+/** Options for `instrument`. */
 export interface InstrumentOptions {
-  /** Of the application's own prom-client, as in `register`. */
+  /** A registry from the application's own prom-client, such as its default `register`. */
   readonly registry: MetricRegistry;
-  /** Of every name. Default `rollcall_client`. */
+  /** The prefix of every metric name. Default `rollcall_client`. */
   readonly prefix?: string | undefined;
 }
 
-/** The view of a service whose metrics are in a registry; disposed, they are no longer. */
+/**
+ * A handle for an instrumented service view. Disposing it removes the view's metrics from the
+ * registry.
+ */
 export interface Instrumented extends Disposable {
   readonly service: string;
 }
@@ -28,8 +32,18 @@ const PREFIX_PATTERN = /^[a-zA-Z_:][a-zA-Z0-9_:]*$/;
 const registered = new WeakMap<MetricRegistry, Map<string, Registered>>();
 
 /**
- * Counts what becomes of the calls through a view, and shows its state when scraped. Several views of one client go
- * into one registry, each with its `service` as label; of one service only one goes under one prefix.
+ * Exports Prometheus metrics for a service view: the results of calls made through it, and its
+ * state at scrape time. Several views can share a registry, each labeled with its `service`, but a
+ * service can have only one view per prefix.
+ *
+ * @throws {RollcallError} INVALID_ARGUMENT for invalid options, a service that is already
+ *   instrumented, or a metric name that is already taken.
+ * @example
+ * ```ts
+ * import { register } from 'prom-client';
+ *
+ * using metrics = instrument(client.discover('orders'), { registry: register });
+ * ```
  */
 export function instrument(discovery: api.Discovery, options: InstrumentOptions): Instrumented {
   const { registry, prefix = PREFIX } = check(discovery, options);
@@ -56,21 +70,24 @@ function check(discovery: unknown, options: InstrumentOptions | undefined): Inst
   return { registry, prefix };
 }
 
-/** What a Registry of prom-client is needed for, of whichever format. */
+/**
+ * The methods of a prom-client `Registry` that `instrument` needs. Both the Prometheus and the
+ * OpenMetrics format work.
+ */
 export type MetricRegistry = Pick<
   Registry,
   'registerMetric' | 'getSingleMetric' | 'removeSingleMetric'
 >;
 
 /**
- * The metrics under one prefix in one registry. A registry asks its metrics for nothing but `get`, which reads what is
- * there at that moment. Invariant: they are in the registry while there is a view, each once, also after the
- * application has cleared it.
+ * The metrics under one prefix in one registry. The registry only calls each metric's `get`, which
+ * reads the current values. Invariant: each metric is registered exactly once while there is a
+ * view, even after the application has cleared the registry.
  */
 class Registered {
   readonly #registry: MetricRegistry;
   readonly #prefix: string;
-  /** By service: one each, so that no series is told twice. */
+  /** The views by service name. There is one per service, so that no series is exported twice. */
   readonly #views = new Map<string, View>();
   readonly #metrics = new Map<string, Metric>();
 
@@ -92,7 +109,7 @@ class Registered {
     return view;
   }
 
-  /** A view that was closed drops out by itself. */
+  /** Returns the open views, and drops those that have been closed. */
   #open(): readonly View[] {
     for (const view of this.#views.values())
       if (view.discovery.state === 'CLOSED') this.#forget(view);
@@ -114,7 +131,10 @@ class Registered {
     }
   }
 
-  /** Throws INVALID_ARGUMENT when there is one of that name, and it is not ours. */
+  /**
+   * Returns whether this metric is already registered. Throws INVALID_ARGUMENT if another metric
+   * has its name.
+   */
   #has(row: Row): boolean {
     const name = this.#nameOf(row);
     if (this.#isOurs(name)) return true;
@@ -140,7 +160,10 @@ class Registered {
   }
 }
 
-/** Its `name` is read each time: for OpenMetrics a registry takes `_total` off, and adds it again. */
+/**
+ * Creates a prom-client metric that is computed at scrape time. Its `name` is read on each scrape,
+ * because an OpenMetrics registry strips the `_total` suffix and adds it back.
+ */
 function metricOf(name: string, row: Row, views: () => readonly View[]): Metric {
   const { type, help, aggregator = 'sum' } = row;
   const metric = {
@@ -164,12 +187,9 @@ function samplesOf(name: string, { read }: Row, view: View) {
   });
 }
 
-/**
- * Every metric of a view: its name without the prefix, what it says, and how it is read. Labels are the service and
- * words from short fixed lists, never an instance; `docs/guides/balancing.md` lists them, and a test holds the two together.
- */
+/** One sample of a metric. */
 interface Sample {
-  /** Follows the name of the metric, as in `_bucket`. */
+  /** A suffix for the metric name, such as `_bucket`. */
   readonly suffix?: string;
   readonly labels: Readonly<Record<string, string | number>>;
   readonly value: number;
@@ -178,10 +198,10 @@ interface Sample {
 interface Row {
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
-  /** Besides `service`. */
+  /** The metric's label in addition to `service`. */
   readonly label?: string;
   readonly help: string;
-  /** How those of several processes are put together. Default: they are added. */
+  /** How the values of several processes are aggregated. The default is the sum. */
   readonly aggregator?: 'max';
   readonly read: (view: View) => readonly Sample[];
 }
@@ -197,6 +217,11 @@ const STATES: Words<Exclude<api.DiscoveryState, 'CLOSED'>> = {
 const BREAKERS: Words<api.BreakerState> = { CLOSED: 0, OPEN: 0, HALF_OPEN: 0 };
 const INSTANCES: Words<InstanceState> = { STARTING: 0, UP: 0, DRAINING: 0, DOWN: 0 };
 
+/**
+ * All metrics of a view: the name without the prefix, the help text, and how to read the value.
+ * Labels are the service and values from short fixed lists, never an instance.
+ * `docs/guides/balancing.md` lists the metrics, and a test keeps the two in sync.
+ */
 export const TABLE: readonly Row[] = [
   {
     name: 'requests_total',
@@ -307,7 +332,10 @@ function by(label: string, values: Readonly<Record<string, number>>): readonly S
   return Object.entries(values).map(([word, value]) => ({ labels: { [label]: word }, value }));
 }
 
-/** Words that are not in the list are not counted: no server makes series by what it says. */
+/**
+ * Counts items by label value. Unknown values are ignored, so that a server cannot create new
+ * series through the data that it registers.
+ */
 function counted<K extends string>(
   words: Readonly<Record<string, 0>>,
   things: readonly Readonly<Record<K, string>>[],
@@ -328,8 +356,8 @@ function histogram({ buckets, sumUs, count }: CallTimes): readonly Sample[] {
 }
 
 /**
- * What has happened in one view since it was instrumented: numbers, added to where it happens and read when scraped.
- * Invariant: a call costs a few additions, and nothing here grows.
+ * Counters for one view since it was instrumented. They are incremented on each event and read at
+ * scrape time. Invariant: a call costs a few additions, and memory use does not grow.
  */
 class Tally {
   readonly requests: Record<api.CallResult, number> = {
@@ -352,7 +380,10 @@ class Tally {
     calm: 0,
   };
   retries = 0;
-  /** Cancelled ones excluded, and what somebody reported and is no duration. */
+  /**
+   * The latency histogram. It excludes cancelled calls and reported latencies that are not valid
+   * durations.
+   */
   readonly times = new CallTimes();
 
   call({ result, code, latencyMs, attempt }: api.CallEvent): void {
@@ -381,7 +412,10 @@ class View {
     ];
   }
 
-  /** Taken once for all that is read in one turn, as a scrape does. */
+  /**
+   * A snapshot of the view's state. It is cached until the next microtask, so that all metrics of
+   * one scrape share it.
+   */
   get description(): api.DiscoveryDescription {
     if (this.#description === undefined) {
       this.#description = this.discovery.describe();

@@ -1,2 +1,2 @@
-/** `rollcall/opentelemetry`: the attempts of calls as spans. */
+/** `rollcall/opentelemetry`: records each attempt of a call as a span. */
 export { type TraceOptions, trace } from './trace.js';

@@ -1,7 +1,8 @@
 /**
- * `run` with a client span for each attempt, in whose context the call is made, so that what instruments the request
- * itself nests below it. Only the API package is used: without an SDK a span costs next to nothing. Invariant: each
- * span ends once, when the attempt has been answered or given up, even if the call never settles.
+ * Wraps `Discovery.run` with an OpenTelemetry client span for each attempt. The call runs in the
+ * span's context, so spans from request instrumentation nest under it. Only the API package is
+ * used, so without an SDK a span costs almost nothing. Invariant: each span ends exactly once, when
+ * the attempt completes or is aborted, even if the call never settles.
  */
 import {
   trace as api,
@@ -15,15 +16,25 @@ import type { Discovery, Instance, RunContext, RunOptions } from '../../client/i
 import { checkNames } from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
 
-/** How calls are traced. */
+/** Options for `trace`. */
 export interface TraceOptions {
-  /** Default: that of the global provider named `rollcall`. */
+  /** The tracer to use. Default: the global provider's tracer named `rollcall`. */
   readonly tracer?: Tracer | undefined;
 }
 
 type Call<T> = (instance: Instance, context: RunContext) => Promise<T>;
 
-/** The view's `run`, each of its attempts in a span of its own. */
+/**
+ * Returns a version of the view's `run` that records each attempt in its own client span.
+ *
+ * @throws {RollcallError} INVALID_ARGUMENT if `discovery` is not a service view or an option is
+ *   unknown.
+ * @example
+ * ```ts
+ * const run = trace(client.discover('orders'));
+ * const response = await run((instance, { signal }) => fetch(`${instance.url}/today`, { signal }));
+ * ```
+ */
 export function trace(discovery: Discovery, options: TraceOptions = {}): Discovery['run'] {
   if (typeof discovery?.run !== 'function') {
     throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a view of a service');
@@ -35,7 +46,7 @@ export function trace(discovery: Discovery, options: TraceOptions = {}): Discove
       tracer.startActiveSpan(discovery.service, optionsOf(instance, run), (span) =>
         inSpan(span, run.signal, () => fn(instance, run)),
       );
-    // What is no function `run` refuses.
+    // Pass a non-function through unchanged, so that `run` rejects it.
     return discovery.run(typeof fn === 'function' ? attempt : fn, runOptions);
   };
 }

@@ -1,34 +1,37 @@
-/** What can be served, by what it can do, what its application says of that, and what it gets for it. */
+/**
+ * Types for `serve`: the supported kinds of application (detected by their methods), the options,
+ * and the returned handle.
+ */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as SecureServer } from 'node:https';
 import type * as api from '../../client/index.js';
 import type { Ending } from '../../lifecycle/graceful-shutdown.js';
 import { RollcallError } from '../../model/errors.js';
 
-/** A server that listens or will. */
+/** A Node.js HTTP or HTTPS server, whether or not it is listening yet. */
 export type HttpServerLike = Server | SecureServer;
 
-/** As `express()` makes it. */
+/** An Express application, as created by `express()`. */
 export interface ExpressLike {
   (request: IncomingMessage, response: ServerResponse): unknown;
   readonly use: (...handlers: never) => unknown;
   readonly listen: (...where: never) => unknown;
 }
 
-/** As `fastify()` makes it. */
+/** A Fastify instance, as created by `fastify()`. */
 export interface FastifyLike {
   readonly server: object;
   listen(where: { readonly port: number; readonly host: string }): PromiseLike<unknown>;
   close(): PromiseLike<unknown>;
 }
 
-/** As `new Hono()` makes it. */
+/** A Hono application, as created by `new Hono()`. */
 export interface HonoLike {
   readonly fetch: (...request: never) => unknown;
   readonly request: (...request: never) => unknown;
 }
 
-/** As `new Server()` of `@grpc/grpc-js`, 1.10 and later. */
+/** A `Server` of `@grpc/grpc-js` 1.10 or later. */
 export interface GrpcServerLike {
   addService(service: object, implementation: object): void;
   removeService(service: object): void;
@@ -41,10 +44,13 @@ export interface GrpcServerLike {
   forceShutdown(): void;
 }
 
-/** Anything that `serve` takes. */
+/** Any application or server that `serve` accepts. */
 export type App = HttpServerLike | ExpressLike | FastifyLike | HonoLike | GrpcServerLike;
 
-/** An application may have a copy of its framework of its own, so no class of any is asked for. */
+/**
+ * Duck-types an application by its methods. It may use its own copy of its framework, so
+ * `instanceof` would not work.
+ */
 export function can<T>(app: unknown, ...methods: readonly string[]): app is T {
   const isAny = (typeof app === 'object' && app !== null) || typeof app === 'function';
   const parts = app as Readonly<Record<string, unknown>>;
@@ -56,7 +62,10 @@ export interface Place {
   readonly port: number;
 }
 
-/** As `register` takes it: an address that a server listens on need not be one that callers reach. */
+/**
+ * Wraps a listen address as a server for `register`, which then picks the advertised address.
+ * Callers may not be able to reach the listen address itself.
+ */
 export function listenerAt(place: Place): api.ServerLike {
   const nothing = (): void => undefined;
   return { listening: true, address: () => place, once: nothing, off: nothing, close: nothing };
@@ -65,11 +74,14 @@ export function listenerAt(place: Place): api.ServerLike {
 export interface ServerDoor {
   readonly place: Place;
   readonly protocol: string;
-  /** Whoever ends the server. */
+  /** Coordinates the server's graceful shutdown. */
   readonly ending: Ending;
-  /** What the application's check says, for those who ask the server itself. */
+  /**
+   * Publishes the result of the application's health check to clients that query the server
+   * directly.
+   */
   say(isServing: boolean): void;
-  /** What is the application's own to close, once it is off the roll. */
+  /** Closes the application's own resources after it has been deregistered. */
   close(): Promise<void>;
 }
 
@@ -77,48 +89,80 @@ export function invalid(message: string, cause?: unknown): RollcallError {
   return new RollcallError('INVALID_ARGUMENT', message, { cause });
 }
 
-/** Of a server that is served: what it says of itself on the roll, and how it listens and leaves. */
+/**
+ * Options for `serve`: the instance's registration fields, where it listens, its health check and
+ * its graceful shutdown.
+ */
 export interface ServeOptions
   extends Omit<api.RegisterOptions, 'drainOnSigterm' | 'signal' | 'timeoutMs'> {
-  /** Default 0: a free one. */
+  /** The port to listen on. Default 0, which picks a free port. */
   readonly port?: number | undefined;
-  /** Default: every address of this machine. */
+  /** The address to listen on. Default: all interfaces. */
   readonly host?: string | undefined;
-  /** Whether it can do its work. Only `true`, in time, says so; `signal` aborts when time is up. */
+  /**
+   * The application's health check. It passes only by returning `true` in time; `signal` aborts on
+   * timeout.
+   */
   readonly health?:
     | ((check: { readonly signal: AbortSignal }) => boolean | Promise<boolean>)
     | undefined;
-  /** Between checks, and for how long one may take. Default 5000. */
+  /** The interval between health checks, and the timeout of each, in milliseconds. Default 5000. */
   readonly healthIntervalMs?: number | undefined;
-  /** So many failures in a row make it DOWN; one success makes it UP. Default 2. */
+  /**
+   * The number of consecutive failed health checks that mark the instance DOWN. One success marks
+   * it UP. Default 2.
+   */
   readonly healthFailures?: number | undefined;
-  /** From DRAINING until it stops accepting: callers hear of it meanwhile. Default: as long as the cluster says, 250 or more. */
+  /**
+   * How long the server keeps accepting connections after it is marked DRAINING, so that callers
+   * can be notified, in milliseconds. Default: the cluster's recommendation, at least 250.
+   */
   readonly drainWaitMs?: number | undefined;
-  /** For requests under way, once it has stopped accepting; then they are cut. Default 10000. */
+  /**
+   * How long in-flight requests may take after the server stops accepting connections, in
+   * milliseconds. They are aborted after that. Default 10000.
+   */
   readonly deadlineMs?: number | undefined;
-  /** Which ask it to stop. Default SIGTERM and SIGINT; false: none, the application calls `stop()`. */
+  /**
+   * The signals that trigger a graceful shutdown. Default SIGTERM and SIGINT. With `false`, the
+   * application must call `stop()` itself.
+   */
   readonly signals?: readonly NodeJS.Signals[] | false | undefined;
-  /** Default false: a cluster out of reach is asked again in the background while it serves. */
+  /**
+   * If true, `serve` fails when the first registration fails. Default false: if the cluster is
+   * unreachable, the server starts anyway and registration is retried in the background.
+   */
   readonly requireRegistration?: boolean | undefined;
-  /** gRPC: `ServerCredentials` of the application's own grpc-js. Default: insecure. */
+  /**
+   * For gRPC: `ServerCredentials` from the application's own copy of grpc-js. Default: insecure.
+   */
   readonly credentials?: object | undefined;
-  /** gRPC: the port on which the application has bound the server already. */
+  /** For gRPC: the port, if the application has already bound the server. */
   readonly boundPort?: number | undefined;
-  /** gRPC: names of services that `grpc.health.v1` answers for, besides the server as a whole. */
+  /**
+   * For gRPC: the service names that `grpc.health.v1` reports on, in addition to the server as a
+   * whole.
+   */
   readonly healthNames?: readonly string[] | undefined;
-  /** Told of trouble in the background; by default nobody is. */
+  /** Receives background warnings and errors. By default they are not logged. */
   readonly logger?: api.ClientLogger | undefined;
 }
 
-/** A server on the roll. */
+/** A running server that `serve` has registered, or is registering, in the catalog. */
 export interface RunningServer extends AsyncDisposable {
-  /** Where callers find it; until it is on the roll, where this machine does. */
+  /** The URL at which callers reach the server. Until it is registered, this is its local URL. */
   readonly url: string;
-  /** undefined until the cluster has answered. */
+  /** The registration. Undefined until the cluster has accepted it. */
   readonly registration: api.Registration | undefined;
-  /** Resolves when it is on the roll; rejects when it was stopped or refused before. */
+  /**
+   * Resolves once the server is registered. Rejects if the server is stopped or the registration is
+   * rejected first.
+   */
   readonly registered: Promise<api.Registration>;
-  /** Leaves in order: DRAINING, a wait, no new connections, requests under way, off the roll, closed. */
+  /**
+   * Shuts down gracefully: marks the instance DRAINING, waits for callers to notice, stops
+   * accepting connections, finishes in-flight requests, deregisters, and closes the application.
+   */
   stop(): Promise<void>;
 }
 

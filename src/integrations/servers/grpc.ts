@@ -1,4 +1,7 @@
-/** The door of a gRPC server: binds it unless the application has, and answers `grpc.health.v1` for it. */
+/**
+ * The `serve` adapter for gRPC servers. It binds the server unless the application already has, and
+ * implements `grpc.health.v1` for it.
+ */
 import type { ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
 import { guarded } from '../../client/core/log.js';
 import { formatHostPort } from '../../lib/net/address.js';
@@ -22,7 +25,8 @@ const EVERY = '::';
 
 export async function openGrpc(server: GrpcServerLike, options: ServeOptions): Promise<ServerDoor> {
   const health = new GrpcHealth(options.healthNames ?? []);
-  // Before it is bound: callers take a server without it for one that is always well.
+  // Add the health service before binding, because callers treat a server without it as always
+  // healthy.
   const isOurs = await health.addTo(server);
   if (!isOurs) guarded(options.logger).debug({}, 'the application answers grpc.health.v1 itself');
   try {
@@ -50,7 +54,10 @@ async function boundPlace(server: GrpcServerLike, options: ServeOptions): Promis
   return { address: host, port: await bind(server, formatHostPort(host, port), credentials) };
 }
 
-/** Credentials of one copy of grpc-js are none for a server of another. */
+/**
+ * Creates insecure credentials. Credentials from one copy of grpc-js do not work with a server from
+ * another.
+ */
 async function insecure(server: GrpcServerLike): Promise<object> {
   const { Server, ServerCredentials } = await import('@grpc/grpc-js');
   if (server instanceof Server) return ServerCredentials.createInsecure();
@@ -73,8 +80,9 @@ interface Served {
 }
 
 /**
- * How a gRPC server ends: its health says so first, and calls under way end by themselves, or are cut. What its author
- * calls to end it waits until callers have heard; `unbind` of its port alone leaves it to be bound again.
+ * Graceful shutdown of a gRPC server. The health service reports NOT_SERVING first, and in-flight
+ * calls then finish or are aborted. The application's own shutdown calls are deferred until callers
+ * have been notified. Calling `unbind` on its port leaves the server able to bind again.
  */
 class GrpcExit implements Exit {
   readonly #served: Served;
@@ -134,8 +142,9 @@ type Watch = Pick<ServerWritableStream<Asked, Answer>, 'request' | 'write' | 'en
 const NOT_FOUND = 5;
 
 /**
- * `grpc.health.v1` of a served gRPC server: one state for the server and the names it is given, from the
- * application's check. Its watches end when the server finishes, so that nothing waits for them.
+ * The `grpc.health.v1` service of a gRPC server. It reports one status, taken from the
+ * application's health check, for the server and all configured service names. Its watches end on
+ * shutdown, so that they do not delay it.
  */
 class GrpcHealth {
   readonly #names: ReadonlySet<string>;
@@ -147,7 +156,10 @@ class GrpcHealth {
     this.#names = new Set(['', ...names]);
   }
 
-  /** False: the application answers for itself. */
+  /**
+   * Adds the health service to the server. Returns false if the application has already added its
+   * own.
+   */
   async addTo(server: GrpcServerLike): Promise<boolean> {
     const { healthService } = await import('../../rpc/health-service.js');
     const handlers = {
@@ -181,7 +193,7 @@ class GrpcHealth {
     for (const watch of this.#watches) watch.write({ status: this.#of(watch.request.service) });
   }
 
-  /** NOT_SERVING, whatever the check says from now on. */
+  /** Reports NOT_SERVING from now on, regardless of the health check. */
   leave(): void {
     this.say(false);
     this.#isOver = true;

@@ -1,6 +1,6 @@
 /**
- * `rollcall/servers`: servers that join the roll when they listen and leave it without losing a request.
- * Importing it opens nothing and loads no framework.
+ * `rollcall/servers`: runs servers that register when they start listening and deregister without
+ * losing a request. Importing it has no side effects and loads no framework.
  */
 export type {
   App,

@@ -1,6 +1,7 @@
 /**
- * A server's place on the roll, however the cluster is: asked for until it is there, and told what the
- * server wants to be said of it. A refusal that asking again does not change is final.
+ * Keeps a server registered regardless of cluster availability. It retries with backoff until the
+ * registration succeeds, and keeps the instance's state in sync with the desired state. A
+ * non-transient rejection is final.
  */
 
 import { systemRandom } from '../../client/core/random.js';
@@ -10,9 +11,9 @@ import { systemTime } from '../../lib/time/system-clock.js';
 import { pause } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 
-/** For the cluster to answer a first registration, or a change. */
+/** Timeout for a registration attempt or a state update. */
 const ANSWER_MS_MAX = 5_000;
-/** Leaving does not wait longer for a cluster that does not answer. */
+/** Maximum time that a shutdown waits for an unresponsive cluster. */
 const LEAVE_MS_MAX = 1_500;
 const RETRY_BACKOFF = { baseMs: 200, maxMs: 5_000 };
 
@@ -25,13 +26,13 @@ export interface EnrolmentTerms {
 }
 
 export class Enrolment {
-  /** Rejects when it never will be. */
+  /** Resolves once the server is registered. Rejects if it never will be. */
   readonly registered: Promise<Registration>;
   readonly #terms: EnrolmentTerms;
   readonly #over = new AbortController();
   #wanted: InstanceState;
   registration: Registration | undefined;
-  /** For a place, as long as there is none. */
+  /** The registration attempt or retry loop that is in progress. */
   #asking: Promise<void> = Promise.resolve();
   #isTelling = false;
   #resolve: (registration: Registration) => void = () => undefined;
@@ -44,11 +45,15 @@ export class Enrolment {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    // Who wants to know asks; for the others it is in the log.
+    // Avoid an unhandled rejection. Interested callers await the promise, and the error is logged
+    // for the others.
     this.registered.catch(() => undefined);
   }
 
-  /** The first attempt; `isRequired`: the last one, too. Rejects when it is over without a place. */
+  /**
+   * Makes the first registration attempt. With `isRequired`, it is also the only one. Rejects if
+   * registration has failed for good.
+   */
   async start(isRequired: boolean): Promise<void> {
     const attempt = this.#attempt();
     this.#asking = attempt.catch(() => undefined);
@@ -70,7 +75,10 @@ export class Enrolment {
     if (this.registration !== undefined && !this.#isTelling) void this.#tell(this.registration);
   }
 
-  /** Tells callers, as far as the cluster can be told. Undefined: nobody has ever heard of the server. */
+  /**
+   * Marks the instance as DRAINING if the cluster is reachable. Returns undefined if the server was
+   * never registered.
+   */
   async drain(timeoutMs = LEAVE_MS_MAX): Promise<Registration | undefined> {
     const registration = await this.#settled();
     await registration
@@ -83,7 +91,9 @@ export class Enrolment {
     await (await this.#settled())?.close();
   }
 
-  /** Asks for nothing any more; answers what there is then. */
+  /**
+   * Stops retrying, waits for the current attempt, and returns the registration if there is one.
+   */
   async #settled(): Promise<Registration | undefined> {
     this.#over.abort();
     await this.#asking;
@@ -121,7 +131,10 @@ export class Enrolment {
     }
   }
 
-  /** One at a time: what is wanted may change meanwhile, and change back. */
+  /**
+   * Sends state updates one at a time until the cluster has the desired state, which may change,
+   * and change back, in the meantime.
+   */
   async #tell(registration: Registration): Promise<void> {
     this.#isTelling = true;
     let told: InstanceState | undefined;
@@ -141,7 +154,10 @@ export class Enrolment {
   }
 }
 
-/** Tokens and certificates are renewed while servers run: one that is late keeps no server down. */
+/**
+ * Returns whether an error is worth retrying. Authentication errors are, because tokens and
+ * certificates are renewed at run time, and a late renewal must not keep a server unregistered.
+ */
 function isPassing(error: unknown): boolean {
   const passing = ['SESSION_EXPIRED', 'MOVED', 'UNAUTHENTICATED'];
   return isRollcallError(error) && (error.retryable || passing.includes(error.code));

@@ -1,6 +1,6 @@
 /**
- * `serve`: makes an application listen, puts it on the roll and keeps what the roll says of it true. It
- * checks what it is given before anything is opened, and closes what it opened when it fails.
+ * `serve` starts an application, registers it, and keeps its catalog entry up to date. It validates
+ * its arguments before opening anything, and closes what it opened if it fails.
  */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -32,16 +32,21 @@ import {
 import { openGrpc } from './grpc.js';
 import { ServedApp } from './served.js';
 
-/** The operating system does not ask. */
+/** Signals that a process cannot handle. */
 const UNCAUGHT: ReadonlySet<string> = new Set(['SIGKILL', 'SIGSTOP']);
 
 /**
- * Serves an Express, Fastify or Hono application, an `http(s).Server` or a gRPC server as an instance of
- * `service`. Resolves when it listens and the cluster has answered, or has failed to within 5 s.
+ * Serves an Express, Fastify or Hono application, an `http(s).Server` or a gRPC server, and
+ * registers it as an instance of `service`. Resolves once the server is listening and the first
+ * registration attempt has succeeded or failed, which takes at most 5 s.
  *
+ * @throws {RollcallError} INVALID_ARGUMENT for invalid options, an unsupported application, or a
+ *   server that cannot listen. Also rejects with the registration's error if that is not transient
+ *   or `requireRegistration` is set.
+ * @example
  * ```ts
- * const served = await serve(client, 'web', app, { port: 8080, health: () => database.isOpen });
- * console.log(served.url);
+ * const server = await serve(client, 'web', app, { port: 8080, health: () => database.isOpen });
+ * console.log(server.url);
  * ```
  */
 export async function serve(
@@ -56,7 +61,7 @@ export async function serve(
   try {
     await served.start();
   } catch (error) {
-    // What it could not join with is what the caller is to know.
+    // Ignore cleanup errors, because the caller needs to see the original registration error.
     await served.stop().catch(() => undefined);
     throw error;
   }
@@ -133,12 +138,13 @@ const SERVE_NAMES: NamesOf<ServeOptions> = {
   consistency: true,
 };
 
-/**
- * A Fastify instance. Its own `close()` answers 503 on connections that are still open, so it is called
- * only when the last of them is closed.
- */
+/** The wildcard listen addresses: dual-stack, and the fallback for hosts without IPv6. */
 const [EVERY, EVERY_IPV4] = ['::', '0.0.0.0'];
 
+/**
+ * Starts a Fastify instance. Its own `close()` responds with 503 on connections that are still
+ * open, so it is called only after the last one has closed.
+ */
 async function openFastify(app: FastifyLike, options: ServeOptions): Promise<ServerDoor> {
   const { server } = app;
   if (!isHttpServer(server)) throw invalid('a Fastify instance with HTTP/2 is not supported');
@@ -152,7 +158,8 @@ async function listenFastify(app: FastifyLike, { port = 0, host }: ServeOptions)
   try {
     if (host === undefined) await listenEverywhere(app, port);
     else {
-      // By its name, Fastify would listen on every address of it, with a server each.
+      // Resolve the name first. Otherwise Fastify would listen on each of its addresses with a
+      // separate server.
       const { address } = await lookup(host);
       await app.listen({ port, host: address });
     }
@@ -172,14 +179,17 @@ async function listenEverywhere(app: FastifyLike, port: number): Promise<void> {
   }
 }
 
-/** The door of an `http(s).Server`: makes it listen if it does not, and closes it without a loss. */
+/**
+ * Starts an `http(s).Server` listening unless it already is, and returns an adapter that shuts it
+ * down without losing requests.
+ */
 async function openHttp(server: HttpServerLike, options: ServeOptions): Promise<ServerDoor> {
   if (server.listening) checkNoOther(server, options);
   else await listen(server, options);
   return httpDoor(server, async () => undefined);
 }
 
-/** Of a server that listens. */
+/** Creates the adapter for an HTTP server that is already listening. */
 function httpDoor(server: HttpServerLike, close: () => Promise<void>): ServerDoor {
   return {
     place: listeningPlace(server),
@@ -199,7 +209,10 @@ async function listen(server: HttpServerLike, { port = 0, host }: ServeOptions):
   }
 }
 
-/** It listens where its application said; to be asked for another place is a mistake. */
+/**
+ * Throws if the options name a different address or port than the one on which the application is
+ * already listening.
+ */
 function checkNoOther(server: HttpServerLike, { port, host }: ServeOptions): void {
   const place = listeningPlace(server);
   const isOther = port !== undefined && port !== 0 && port !== place.port;
@@ -215,8 +228,9 @@ function listeningPlace(server: HttpServerLike): Place {
 }
 
 /**
- * A Hono application behind a server of its own. As always with Hono's server, its Request and Response take
- * the place of the process's own: its middleware makes new ones of them.
+ * Starts an HTTP server for a Hono application. As always with Hono's Node.js server, its Request
+ * and Response classes replace the global ones, because its middleware creates new instances of
+ * them.
  */
 async function openHono(app: HonoLike, options: ServeOptions): Promise<ServerDoor> {
   const { createAdaptorServer } = await load();

@@ -1,6 +1,7 @@
 /**
- * One server from the time it listens until it is closed: its check, its place on the roll, and the order
- * in which it leaves. It leaves once, whoever asks and how often.
+ * The lifecycle of one served application, from listening to closed: its health check, its
+ * registration and its graceful shutdown sequence. Shutdown runs only once, however often it is
+ * requested.
  */
 import { guarded } from '../../client/core/log.js';
 import type { Client, ClientLogger, Registration } from '../../client/index.js';
@@ -13,7 +14,10 @@ import { statedOf } from '../../model/instance.js';
 import { listenerAt, type RunningServer, type ServeOptions, type ServerDoor } from './apps.js';
 import { Enrolment } from './registration-loop.js';
 
-/** A connection on which nothing came for so long is closed, once callers go elsewhere. */
+/**
+ * During shutdown, a connection that has been idle for this long is closed, once callers have moved
+ * to other instances.
+ */
 const QUIET_MS = 250;
 const DEADLINE_MS = 10_000;
 const HEALTH_INTERVAL_MS = 5_000;
@@ -53,14 +57,15 @@ export class ServedApp implements RunningServer {
       log: this.#log,
     });
     this.#health = health && this.#check(health);
-    // From now on: what asks it to stop before it is on the roll must not be missed.
+    // Register the shutdown hooks now, so that a stop request before the registration completes is
+    // not missed.
     door.ending.add({
       tell: () => this.#tell(),
       remove: () => this.#remove(),
       quietMs: options.drainWaitMs ?? QUIET_MS,
     });
     this.#forget = onSignals(signals || [], {
-      // Nobody waits for what a signal began.
+      // Log the error, because no caller awaits a shutdown that a signal started.
       leave: () => this.stop().catch((error) => this.#log.error({ error }, 'stopping failed')),
       letGo: async () => {
         if (client.describe().registrations.length === 0) await client.close();
@@ -68,7 +73,7 @@ export class ServedApp implements RunningServer {
     });
   }
 
-  /** The check first: a server that works joins as one that does. */
+  /** Runs the first health check and then registers, so that a healthy server registers as UP. */
   async start(): Promise<void> {
     if (this.#health === undefined) this.#door.say(true);
     else await this.#health.start();
@@ -122,7 +127,10 @@ export class ServedApp implements RunningServer {
     }
   }
 
-  /** Nobody waits long for a cluster that is out of reach. */
+  /**
+   * Marks the instance as DRAINING and waits for callers to notice. It waits only briefly if the
+   * cluster is unreachable.
+   */
   async #tell(): Promise<void> {
     this.#health?.stop();
     const { drainWaitMs } = this.#options;
@@ -134,12 +142,12 @@ export class ServedApp implements RunningServer {
 
   #remove(): Promise<void> {
     this.#removed = this.#enrolment.close();
-    // Closed by somebody else: there is nothing left to stop.
+    // If the application closed the server itself, there is nothing left for a signal to stop.
     if (this.#stopped === undefined) this.#forget();
     return this.#removed;
   }
 
-  /** The application's own hooks are given as long as its requests were. */
+  /** Closes the application. Its close hooks get the same deadline as its in-flight requests. */
   async #close(deadlineMs: number): Promise<void> {
     const over = new AbortController();
     try {
@@ -151,28 +159,31 @@ export class ServedApp implements RunningServer {
   }
 }
 
-/** What the roll is told beside the place and the state. */
+/** Builds the registration options, apart from the listen address and the state. */
 function claim({ door, options }: ServedTerms) {
   const { id, advertise, takeover, static: isStatic, sessionTimeoutMs, graceMs } = options;
   const session = { id, advertise, takeover, static: isStatic, sessionTimeoutMs, graceMs };
   return { ...statedOf(options), ...session, protocol: options.protocol ?? door.protocol };
 }
 
-/** `signal` aborts when nobody waits for the answer any longer. */
+/** An application's health check. `signal` aborts when the check times out or is stopped. */
 type Check = (terms: { readonly signal: AbortSignal }) => boolean | Promise<boolean>;
 
 export interface HealthTerms {
   readonly check: Check;
   readonly intervalMs: number;
-  /** In a row, until it is down. */
+  /** The number of consecutive failures after which the server is DOWN. */
   readonly failures: number;
-  /** At every change. */
+  /** Called whenever the health status changes. */
   readonly verdict: (isUp: boolean) => void;
-  /** A check that failed, with what it threw. */
+  /** Called with the error of each failed check. */
   readonly trouble: (error: unknown) => void;
 }
 
-/** The application's own check, asked again and again. One that takes longer than the interval has failed. */
+/**
+ * Runs the application's health check periodically. A check that takes longer than the interval
+ * fails.
+ */
 export class HealthCheck {
   readonly #terms: HealthTerms;
   readonly #over = new AbortController();
@@ -183,7 +194,7 @@ export class HealthCheck {
     this.#terms = terms;
   }
 
-  /** Resolves when the first check has answered, or has failed to. */
+  /** Starts checking. Resolves when the first check has completed or timed out. */
   start(): Promise<void> {
     const { check, intervalMs } = this.#terms;
     return new Promise((resolve) => {
@@ -194,7 +205,7 @@ export class HealthCheck {
           hear: (answer, isLate) => {
             this.#note(answer);
             resolve();
-            // It has taken the time of the pause, too.
+            // A check that timed out has already used up the interval.
             return isLate ? 0 : intervalMs;
           },
         },

@@ -1,4 +1,7 @@
-/** How many of a list come first: `isBefore` holds for them, and for none behind them. */
+/**
+ * Binary search over a sorted array. Returns the number of leading items for which `isBefore` is
+ * true (the partition point); it must be false for all later items.
+ */
 export function countBefore<Item>(
   sorted: readonly Item[],
   isBefore: (item: Item) => boolean,

@@ -1,6 +1,6 @@
-/** Things put together: by what they have in common, or with what is made of them. */
+/** Helpers for grouping and memoization. */
 
-/** As `Map.groupBy`, which Node.js 20 has not. */
+/** Equivalent of `Map.groupBy`, which Node.js 20 lacks. */
 export function groupBy<Item, Key>(
   items: Iterable<Item>,
   keyOf: (item: Item) => Key,
@@ -15,7 +15,10 @@ export function groupBy<Item, Key>(
   return groups;
 }
 
-/** `make`, which is asked only once for each object, and whose answers are kept for as long as that is there. */
+/**
+ * Memoizes a function of an object. Results are cached in a WeakMap, so they live as long as the
+ * object.
+ */
 export function madeOnce<Of extends object, Made>(make: (of: Of) => Made): (of: Of) => Made {
   const known = new WeakMap<Of, Made>();
   return (of) => {

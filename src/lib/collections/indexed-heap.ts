@@ -1,14 +1,15 @@
 /**
- * Who has most of something, while all get more and less: the first is found at once, and a change costs a few steps. Who comes
- * first is for `isBefore` to say, so that it does not depend on what happened earlier.
+ * Indexed binary heap for items whose priority changes: O(1) access to the first item and O(log n)
+ * updates. `isBefore` alone determines the order, so the first item does not depend on the history
+ * of operations.
  */
 
 export interface Ranked {
-  /** Owned by `Ranking`. */
+  /** The item's position in the heap. Only `IndexedHeap` may set it. */
   rank: number;
 }
 
-/** A binary heap whose items know their places. */
+/** A binary heap whose items store their own position, so that they can be updated and removed. */
 export class Ranking<T extends Ranked> {
   readonly #items: T[] = [];
   readonly #isBefore: (a: T, b: T) => boolean;
@@ -26,7 +27,7 @@ export class Ranking<T extends Ranked> {
     this.#rise(item);
   }
 
-  /** It has more now, or less. */
+  /** Restores the heap order after the item's priority has changed. */
   changed(item: T): void {
     this.#rise(item);
     this.#sink(item);

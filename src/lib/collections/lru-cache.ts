@@ -1,10 +1,10 @@
 /**
- * A map that holds so many and lets go of the one that was used longest ago: for what can be made again, under names that
- * come from elsewhere.
+ * LRU cache: a bounded map that evicts the least recently used entry. Use it for recomputable
+ * values whose keys come from outside the process.
  */
 export class Recent<K, V> {
   readonly #max: number;
-  /** In the order of their last use. */
+  /** Entries in order of last use, least recent first. */
   readonly #entries = new Map<K, V>();
 
   constructor(max: number) {
@@ -15,7 +15,7 @@ export class Recent<K, V> {
     return this.#entries.size;
   }
 
-  /** A use. */
+  /** Returns the value and marks it as most recently used. */
   get(key: K): V | undefined {
     const value = this.#entries.get(key);
     if (value === undefined) return undefined;
@@ -29,7 +29,7 @@ export class Recent<K, V> {
     return this.#entries.get(key);
   }
 
-  /** Answers what had to go for it. */
+  /** Stores a value. Returns the value that was evicted to make space, if any. */
   set(key: K, value: V): V | undefined {
     this.#entries.delete(key);
     this.#entries.set(key, value);

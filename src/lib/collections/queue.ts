@@ -1,13 +1,13 @@
 /**
- * A first-in, first-out queue with cheap ends and a look at what is in it. Bounds are its owner's business.
- * What was taken is let go of at once, and arrays are reused: one that was dropped would keep what it held
- * from an early death, and the engine's collector pays for all that grows old.
+ * FIFO queue on a ring buffer, with O(1) push, shift and indexed access. It is unbounded; the owner
+ * enforces limits. Slots are cleared on removal and on resize, because stale references would
+ * promote items to V8's old generation, where garbage collection is expensive.
  */
 
 const CAPACITY_MIN = 16;
 
 export class Fifo<T> {
-  /** A ring; its length is a power of two. */
+  /** The ring buffer. Its length is a power of two. */
   #items: (T | undefined)[] = [];
   #head = 0;
   #length = 0;
@@ -25,7 +25,7 @@ export class Fifo<T> {
     return this.at(0);
   }
 
-  /** Counted from the head; undefined behind the end. */
+  /** Returns the item at `position`, counted from the head, or undefined if it is out of range. */
   at(position: number): T | undefined {
     return position < this.#length ? this.#items[this.#place(position)] : undefined;
   }
@@ -41,7 +41,7 @@ export class Fifo<T> {
     return item;
   }
 
-  /** From the head; do not change the queue meanwhile. */
+  /** Iterates from head to tail. The queue must not be modified during iteration. */
   *[Symbol.iterator](): IterableIterator<T> {
     for (let i = 0; i < this.#length; i++) yield this.at(i)!;
   }

@@ -1,6 +1,7 @@
 /**
- * Writes the file that somebody has named: what stands there is the old one or the new one, whole, whenever power goes. A
- * link stays, and what it leads to is replaced. What is no file, such as a device or a pipe, is written into, never replaced.
+ * Atomic file writes: after a power failure, the path has either the complete old content or the
+ * complete new content. Symlinks are preserved and their target is replaced. Non-regular files,
+ * such as devices and pipes, are written in place.
  */
 import { randomBytes } from 'node:crypto';
 import { constants, type Stats } from 'node:fs';
@@ -22,8 +23,9 @@ const TAG_BYTES = 6;
 const ROOT = 0;
 
 /**
- * Resolves to the answer of `write` once all is durable. `mode`: of the file from then on. Rejects as `write` and the file
- * system do; what stood there has stayed then.
+ * Writes a file atomically and resolves with the result of `write` once it is durable. `mode` is
+ * the new file's permissions. If `write` or the file system fails, it rejects and the old file is
+ * unchanged.
  */
 export async function writeWhole<T>(
   path: string,
@@ -45,7 +47,10 @@ export async function writeWhole<T>(
   }
 }
 
-/** No other flag: some systems refuse one that would also create it, and a device has nothing to sync. */
+/**
+ * Writes to a device or pipe. Opens it without O_CREAT, which some systems reject, and does not
+ * sync.
+ */
 async function writeInto<T>(path: string, write: (file: FileHandle) => Promise<T>): Promise<T> {
   const file = await open(path, constants.O_WRONLY);
   return await write(file).finally(() => file.close());
@@ -58,7 +63,8 @@ async function writeNew<T>(
 ): Promise<T> {
   const file = await open(path, 'wx', mode);
   try {
-    // Whoever reads the old one must be able to read this one, also when root has renewed it.
+    // Preserve the owner when root replaces the file, so that readers of the old file can read the
+    // new one.
     if (like !== undefined && process.getuid?.() === ROOT) await file.chown(like.uid, like.gid);
     const answer = await write(file);
     await file.sync();
@@ -68,13 +74,15 @@ async function writeNew<T>(
   }
 }
 
-/** Where a file would arise: a link may lead to nothing yet. */
+/**
+ * Follows symlinks to the path at which the file would be created. The final target need not exist.
+ */
 async function endOfLinks(path: string): Promise<string> {
   const next = await readlink(path).catch(() => undefined);
   return next === undefined ? path : await endOfLinks(resolve(dirname(path), next));
 }
 
-/** undefined: there is no such file. */
+/** Resolves to undefined if the operation fails with ENOENT. */
 export async function maybe<T>(asked: Promise<T>): Promise<T | undefined> {
   return asked.catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
@@ -82,7 +90,9 @@ export async function maybe<T>(asked: Promise<T>): Promise<T | undefined> {
   });
 }
 
-/** Names in a directory survive a loss of power once it is synced, whatever became of the files. */
+/**
+ * Syncs a directory, which makes its entries (but not the file contents) survive a power failure.
+ */
 export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r');
   try {
@@ -93,8 +103,8 @@ export async function syncDirectory(path: string): Promise<void> {
 }
 
 /**
- * Copies a directory with all that is in it. `to` must not exist yet. Costs no room where the file system can share what
- * is equal.
+ * Copies a directory recursively. `to` must not exist. Uses copy-on-write clones where the file
+ * system supports them.
  */
 export async function copyDirectory(
   from: string,

@@ -1,17 +1,17 @@
-/** Makes a directory and those above it, and tells when that cannot be done. */
+/** Helpers for creating directories and managing their permissions and ownership. */
 import { chmod, chown, lstat, mkdir, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 /**
- * Step by step: `mkdir` of Node with `recursive` never ends where a file system has no room for new
- * directories and says that nothing is there, as /proc does.
+ * Creates a directory and its parents one level at a time. Node's recursive `mkdir` loops forever
+ * on file systems such as /proc, which report ENOENT when they cannot create a directory.
  */
 export async function makeDirectory(path: string, mode?: number): Promise<void> {
   if (await isDirectory(path)) return;
   const parent = dirname(path);
   if (parent !== path) await makeDirectory(parent, mode);
   await mkdir(path, { mode }).catch(async (error) => {
-    // Another process may have been faster.
+    // Another process may have created it concurrently.
     if (!(await isDirectory(path))) throw error;
   });
 }
@@ -25,15 +25,15 @@ async function isDirectory(path: string): Promise<boolean> {
 
 export const PRIVATE_FOLDER = 0o700;
 export const PRIVATE_FILE = 0o600;
-/** Of a mode: what its group and all others may do. */
+/** The permission bits for the group and for other users. */
 const OTHERS = 0o077;
 const PERMISSIONS = 0o7777;
 
 /**
- * Takes a directory and what stands in it from all users of the machine but the one whose process this is. What belongs
- * to somebody else stays as it is: the root of a mounted volume often does. Never rejects. What lies deeper is behind a
- * directory that was closed. Answers how many, itself counted, were open to others and are not any more, and how many still
- * are, since the file system keeps no permissions or takes none now.
+ * Removes group and other permissions from a directory and its direct entries; deeper files are
+ * then unreachable. Entries owned by another user, such as the root of a mounted volume, are
+ * skipped. Never rejects. Returns how many paths were restricted (`closed`), and how many remain
+ * accessible because the file system ignored or rejected the change (`open`).
  */
 export async function closeToOthers(directory: string) {
   const names = await readdir(directory).catch(() => []);
@@ -65,14 +65,17 @@ async function closeOne(path: string): Promise<boolean> {
 
 const ROOT = 0;
 
-/** For commands that operators run as root in place of a service's own user. */
+/**
+ * Returns whether root owns the directory, as happens when an operator runs a command as root
+ * instead of the service user.
+ */
 export async function isOfRoot(directory: string): Promise<boolean> {
   return (await stat(directory)).uid === ROOT;
 }
 
 /**
- * The directory becomes that of whoever owns `like`, with all that is in it unless `isAlone`. Only root can do that: from
- * anybody else it stays his own.
+ * Gives a directory the same owner as `referencePath`, recursively unless `isShallow` is set. Does
+ * nothing unless the process runs as root.
  */
 export async function giveToOwnerOf(
   like: string,

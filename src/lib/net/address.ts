@@ -1,10 +1,11 @@
 /**
- * Where somebody is, as text: HOST:PORT with IPv6 in brackets, IP addresses and ranges of them. The one reader for members,
- * clients and the command line. Total: what is none of these gives `undefined`. Nothing is looked up.
+ * Parses and formats network addresses: HOST:PORT (IPv6 in brackets), IP addresses and CIDR ranges.
+ * Members, clients and the CLI all use this parser. It never throws (invalid input yields
+ * `undefined`) and does no DNS lookups.
  */
 
 export interface HostPort {
-  /** Without brackets. */
+  /** Host name or IP address. An IPv6 address has no brackets here. */
   readonly host: string;
   readonly port: number;
 }
@@ -12,7 +13,9 @@ export interface HostPort {
 export const PORT_MAX = 65_535;
 const HOST_PORT = /^(?:\[([\da-f:.]*:[\da-f:.]*)(%[\w.-]+)?\]|([^\s,:/[\]]+)):(\d{1,5})$/i;
 
-/** HOST:PORT or [IPv6]:PORT. Who listens may say port 0, for a free one. */
+/**
+ * Parses HOST:PORT or [IPv6]:PORT. Accepts port 0, which a listener uses to request any free port.
+ */
 export function parseHostPort(text: string): HostPort | undefined {
   const [, ipv6, zone = '', name, digits] = HOST_PORT.exec(text) ?? [];
   const port = Number(digits);
@@ -25,7 +28,10 @@ export function formatHostPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Where somebody can be called, in one spelling, whatever stands around it. */
+/**
+ * Returns the canonical HOST:PORT form of a dialable endpoint, ignoring surrounding whitespace.
+ * Returns undefined if the text is invalid or the port is 0.
+ */
 export function parseEndpoint(text: string): string | undefined {
   const place = parseHostPort(text.trim());
   return place !== undefined && isPort(place.port)
@@ -33,13 +39,16 @@ export function parseEndpoint(text: string): string | undefined {
     : undefined;
 }
 
-/** Of HOST:PORT, without brackets; of a socket's address and port, too, which have none. */
+/**
+ * Returns the host part of HOST:PORT without brackets. Also accepts a socket's "address:port"
+ * string, in which an IPv6 address has no brackets.
+ */
 export function hostOf(endpoint: string): string {
   const colon = endpoint.lastIndexOf(':');
   return colon < 0 ? endpoint : endpoint.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Where a connection comes from, as logs say it. */
+/** Formats the remote address and port of a socket for log messages. */
 export function originOf(socket: {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
@@ -47,38 +56,46 @@ export function originOf(socket: {
   return `${socket.remoteAddress}:${socket.remotePort}`;
 }
 
-/** One that others can call. */
+/** Returns whether the value is a port that clients can connect to (1 to 65535). */
 export function isPort(value: number): boolean {
   return Number.isInteger(value) && value >= 1 && value <= PORT_MAX;
 }
 
-/** IPv4 mapped into IPv6, as sockets for both have it, becomes plain IPv4. */
+/**
+ * Converts an IPv4-mapped IPv6 address, as dual-stack sockets report it, to plain IPv4. Returns
+ * other addresses unchanged.
+ */
 export function plainAddress(address: string): string {
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address);
   return mapped?.[1] ?? address;
 }
 
-/** Every address of the machine that it is said on. */
+/**
+ * Returns whether the host is a wildcard address (0.0.0.0 or ::), which binds all local interfaces.
+ */
 export function isWildcard(host: string | IpAddress): boolean {
   return isAmong(host, WILDCARD);
 }
 
-/** Nobody elsewhere reaches it. */
+/** Returns whether the host is a loopback name or address, which other machines cannot reach. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host.endsWith('.localhost') || isAmong(host, LOOPBACK);
 }
 
-/** It means something on one link alone, and needs a zone there. */
+/**
+ * Returns whether the host is an IPv6 link-local address (fe80::/10), which is valid on one link
+ * only and needs a zone id.
+ */
 export function isLinkLocal(host: string | IpAddress): boolean {
   return isAmong(host, LINK_LOCAL);
 }
 
-/** Four or sixteen numbers of eight bits. */
+/** An IP address as 4 bytes (IPv4) or 16 bytes (IPv6). */
 export type IpAddress = readonly number[];
 
 export interface IpRange {
   readonly address: IpAddress;
-  /** Leading bits that must agree. */
+  /** CIDR prefix length: the number of leading bits that must match. */
   readonly bits: number;
 }
 
@@ -92,7 +109,10 @@ export function parseIp(text: string): IpAddress | undefined {
   return parsed !== undefined && isMapped(parsed) ? parsed.slice(MAPPED_PREFIX.length) : parsed;
 }
 
-/** An address alone is a range of one. */
+/**
+ * Parses a CIDR range. An address without a prefix length is a range that contains only that
+ * address.
+ */
 export function parseIpRange(text: string): IpRange | undefined {
   const slash = text.indexOf('/');
   const address = parseIp(slash < 0 ? text : text.slice(0, slash));
@@ -141,7 +161,10 @@ function parseIpv6(text: string): number[] | undefined {
   return [...head, ...zeros, ...tail];
 }
 
-/** Groups of four hex digits; the last of an address may be a dotted IPv4 address. */
+/**
+ * Parses colon-separated IPv6 groups of up to four hex digits. The last group of an address may be
+ * a dotted IPv4 address.
+ */
 function parseGroups(text: string, isEnd: boolean): number[] | undefined {
   if (text === '') return [];
   const groups = text.split(':');
@@ -162,7 +185,10 @@ function parseGroup(text: string): number[] | undefined {
   return [value >>> 8, value & 0xff];
 }
 
-/** No sign, no leading zero: "010" is octal to some. */
+/**
+ * Parses a decimal number up to `max`. Rejects signs and leading zeros, because some parsers read
+ * "010" as octal.
+ */
 function parseDecimal(text: string, max: number): number | undefined {
   if (!/^(0|[1-9][0-9]{0,2})$/.test(text)) return undefined;
   const value = Number(text);

@@ -1,9 +1,12 @@
-/** The clock and the timers of this machine: what runs in virtual time is handed others. */
+/**
+ * The system clock and real timers. Code that runs in virtual time is given a different `Time`
+ * implementation.
+ */
 import type { Time } from '../environment.js';
 
 /**
- * Taken when this is loaded, whatever a test of an application puts in their place later: the connection to a cluster, and a
- * cluster in memory, go on all the same.
+ * The real timer functions, captured when this module loads. Client connections and in-memory test
+ * clusters therefore keep running when an application's test installs fake timers later.
  */
 export const ownTimers = {
   setTimeout: globalThis.setTimeout,
@@ -17,7 +20,7 @@ export const ownTimers = {
   dateNow: Date.now,
 };
 
-/** 24 days: with more, a timer of Node rings at once. */
+/** Maximum timer delay (about 24 days). Node.js fires a timer with a longer delay immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export const systemTime: Time = {
@@ -39,10 +42,11 @@ function whole(ms: number): number {
 }
 
 /**
- * How long another is waited for. Timers ring before sockets are read: where this very process stood still, what the
- * other said meanwhile lies there, and is read before the verdict.
+ * Starts a timeout for a response from a peer. Node.js runs timers before it reads sockets, so
+ * after a pause of this process the response may already be in the socket buffer. The callback is
+ * therefore deferred until the sockets have been read.
  *
- * Answers how to call it off.
+ * Returns a function that cancels the timeout.
  */
 export function afterSilence(ms: number, act: () => void): () => void {
   let verdict: NodeJS.Immediate | undefined;

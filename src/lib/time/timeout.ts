@@ -1,9 +1,12 @@
-/** Waiting that ends in bounded time and leaves no timer and no listener behind. Meanwhile the process stays alive: somebody waits. */
+/**
+ * Sleep and timeout helpers. They finish in bounded time and leak no timers or listeners. Their
+ * timers keep the process alive, because a caller is waiting.
+ */
 import type { Cancel, Time } from '../environment.js';
 
 type Timers = Pick<Time, 'every'>;
 
-/** Rings once. */
+/** Starts a one-shot timer and returns a function that cancels it. */
 export function startTimer(time: Timers, ms: number, ring: () => void): Cancel {
   const cancel = time.every(ms, () => {
     cancel();
@@ -12,7 +15,7 @@ export function startTimer(time: Timers, ms: number, ring: () => void): Cancel {
   return cancel;
 }
 
-/** Resolves after so long, or when the signal aborts. */
+/** Resolves after `ms` milliseconds, or as soon as the signal aborts. */
 export function pause(time: Timers, ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
@@ -26,7 +29,10 @@ export function pause(time: Timers, ms: number, signal?: AbortSignal): Promise<v
   });
 }
 
-/** Settles as the work does, or resolves with undefined when the time is up before. What comes later is nobody's. */
+/**
+ * Settles like the given promise, or resolves with undefined if `ms` milliseconds pass first. A
+ * result that arrives later is ignored.
+ */
 export function within<T>(time: Timers, ms: number, work: Promise<T>): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = startTimer(time, ms, () => resolve(undefined));

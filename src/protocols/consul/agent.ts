@@ -1,6 +1,7 @@
 /**
- * What programs ask of the agent on their machine: to register, to say that they live, to leave. Here any member is that agent, and
- * whoever calls from an address is of that machine.
+ * Consul's agent endpoints: service registration, TTL check updates, maintenance mode and
+ * deregistration. Any member acts as the local agent, and all requests from one source address
+ * count as coming from the same machine.
  */
 
 import { shownBy } from '../../admission/fair-share.js';
@@ -39,8 +40,9 @@ const REGISTER: typeof CATALOG.Register = {
 };
 
 /**
- * What was registered at this member with a check, by who and where it is: a service that was silent for too long has left the roll, and
- * says only that it lives when it comes back. The oldest go first.
+ * Cache of the TTL registrations made through this member, keyed by namespace, identity and
+ * instance ID. A service that missed its TTL is deregistered, and sends only a check update when it
+ * returns, so the registration is restored from this cache. The oldest entries are evicted first.
  */
 const registeredAt = madeOnce(
   (_: Backing) => new Recent<string, Messages['RegisterTtlRequest']>(CONSUL_REGISTERED_MAX),
@@ -70,7 +72,7 @@ async function keep(
 async function register(asked: Asked, backing: Backing, reach: Reach): Promise<Answer> {
   const party = partyOf(asked);
   const { ttlMs, ...first } = registrationIn(bodyOf(await asked.text()), asked.address, reach);
-  // A token may belong to a namespace, too.
+  // Check the effective namespace, because a token can be bound to a namespace too.
   if (ownOf(first)!.probes !== undefined && rootFor(party) !== ROOT)
     throw invalid('members make checks in the default namespace only: use a TTL check');
   const said = again(first, await ownById(asked, backing, first.id));
@@ -85,7 +87,10 @@ async function register(asked: Asked, backing: Backing, reach: Reach): Promise<A
   return DONE;
 }
 
-/** Who registers again stays as well as he was, and in maintenance, whatever he says: so it is in Consul. */
+/**
+ * Merges a repeated registration with the previous one. As in Consul, the service keeps its health
+ * status and maintenance mode, regardless of what the new registration specifies.
+ */
 function again(
   said: Omit<Registration, 'ttlMs'>,
   before: Instance | undefined,
@@ -100,7 +105,10 @@ function again(
   return { ...withOwn(said, { maintenance, passing }), state };
 }
 
-/** Programs that register others say the same again and again: what changes nothing must wake nobody. */
+/**
+ * Registers a static instance (no TTL). Third-party registrators repeat identical registrations, so
+ * an unchanged one is skipped to avoid waking watchers.
+ */
 async function registerForGood(
   stated: object,
   asked: Asked,
@@ -113,7 +121,7 @@ async function registerForGood(
   const path = instancePath(spec.service, spec.id);
   const party = partyOf(asked);
   const { node } = await run(TREE.Get, fromJson('GetRequest', { path }), party).catch((error) => {
-    // He may register without the right to read.
+    // The client may have permission to register but not to read.
     if (isRollcallError(error, 'DENIED')) return { node: undefined };
     throw error;
   });
@@ -124,12 +132,18 @@ async function registerForGood(
   await run(REGISTER, message, party);
 }
 
-/** Instances by where they registered from: who says that he lives names no service. */
+/**
+ * Groups instances by the address they registered from, because a check update does not name its
+ * service.
+ */
 const byMachine = madeOnce((services: RollWhole['services']) =>
   groupBy([...services.values()].flat(), (instance) => ownOf(instance)?.from),
 );
 
-/** Any of these on its service lets a client find an instance that registered from its address. */
+/**
+ * A client that has any of these permissions on a service can find the instances that registered
+ * from its own address.
+ */
 const AGENT_VERBS = ['register', 'read', 'operate'] as const;
 
 /**
@@ -150,7 +164,7 @@ async function ownInstances(asked: Asked, backing: Backing): Promise<readonly In
   });
 }
 
-/** Like `ownInstances`, without those that the access list of a node hides from the client. */
+/** Like `findAgentInstances`, but omits instances that a node's ACL hides from the client. */
 async function listedInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
   const root = rootFor(partyOf(asked));
   return (await ownInstances(asked, backing)).filter(({ service, id }) =>
@@ -158,7 +172,10 @@ async function listedInstances(asked: Asked, backing: Backing): Promise<readonly
   );
 }
 
-/** `id`: that of the roll. */
+/**
+ * Finds an instance that registered from the client's address. `id` is the catalog ID, not the
+ * Consul service ID.
+ */
 async function ownById(asked: Asked, backing: Backing, id: string): Promise<Instance | undefined> {
   return (await ownInstances(asked, backing)).find((instance) => instance.id === id);
 }
@@ -175,10 +192,16 @@ async function deregister(asked: Asked, backing: Backing): Promise<Answer> {
   return DONE;
 }
 
-/** "service:web-1", and "service:web-1:2" where a service has several. */
+/**
+ * Matches a Consul check ID: "service:web-1", or "service:web-1:2" if the service has several
+ * checks.
+ */
 const CHECK_ID = /^service:(.+?)(?::(\d+))?$/;
 
-/** What he may mean by that, the likeliest first: an id may end in a number, too. */
+/**
+ * Returns the instance IDs that a check ID may refer to, most likely first. It is ambiguous because
+ * a service ID can also end in a number.
+ */
 function idsIn(checkId: string, address: string): string[] {
   const [, short = checkId] = CHECK_ID.exec(checkId) ?? [];
   return [checkId.replace(/^service:/, ''), short].map((id) => rollId(id, address));
@@ -196,9 +219,10 @@ async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promis
   if (instance && (await isRenewed(asked, backing, { instance, report: reportFor(instance) })))
     return DONE;
   const known = ids.map((id) => registeredAt(backing).peek(keyOf(asked, id))).find(Boolean);
-  // A report restores an expired registration, but never displaces a successor.
+  // A check update restores an expired registration, but never displaces a newer one with the same
+  // ID.
   const hasSuccessor = instance !== undefined && instance.suspect !== true;
-  // Programs that hear this register again.
+  // Consul clients register again when they receive this error.
   if (known === undefined || hasSuccessor)
     throw new RollcallError(
       'NO_INSTANCE',
@@ -213,7 +237,10 @@ async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promis
 }
 
 interface Report {
-  /** The number of a TTL check, from 1. Undefined: the report is for all checks of the service. */
+  /**
+   * The 1-based number of the TTL check, or undefined if the report applies to all checks of the
+   * service.
+   */
   readonly check: number | undefined;
   readonly isAlive: boolean;
 }
@@ -229,7 +256,9 @@ function withReport<Service extends Pick<Instance, 'tags'>>(
   return { reported: withOwn(service, { passing }), isHealthy: passing.every(Boolean) };
 }
 
-/** False: its session is over. */
+/**
+ * Renews the registration and applies the check result. Returns false if its session has expired.
+ */
 async function isRenewed(
   asked: Asked,
   { kept }: Backing,
@@ -290,7 +319,10 @@ async function checks(asked: Asked, backing: Backing): Promise<Answer> {
   return json(Object.fromEntries(own.map((check) => [check.CheckID, check])));
 }
 
-/** `reach`: where members may look after services. */
+/**
+ * Returns the agent routes. `allowlist` holds the addresses that members may probe for health
+ * checks.
+ */
 export const agentRoutes = (reach: Reach): readonly GuestRoute[] => [
   { verb: 'GET', path: '/v1/agent/services', answer: services },
   { verb: 'GET', path: '/v1/agent/checks', answer: checks },

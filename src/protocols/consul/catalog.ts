@@ -1,6 +1,7 @@
 /**
- * Consul's questions about who is there. A question that names an index waits until something of what it asks about has changed
- * since; the answer holds all of the revision that its own index names.
+ * Consul's catalog and health endpoints. A request with an `index` is a blocking query: it waits
+ * until the requested data has changed since that index. Each response reflects all changes up to
+ * the revision in its own index header.
  */
 import type { RollSet, RollWhole } from '../../catalog/catalog-reader.js';
 import { formatHostPort, hostOf } from '../../lib/net/address.js';
@@ -9,7 +10,7 @@ import { DATACENTER } from './entries.js';
 import { checksBody, type Endpoint, nodesBody, serviceBody, servicesBody } from './lists.js';
 import { filterOf, partyOf, waitOf } from './query-options.js';
 
-/** The port by which Consul's servers know each other; programs show it, and call nobody there. */
+/** Consul's server RPC port. Clients only display it and never connect to it. */
 const SERVER_PORT = 8300;
 
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -64,7 +65,7 @@ async function nodes(asked: Asked, backing: Backing): Promise<Answer> {
   return indexed(await nodesBody(whole, backing.time), whole);
 }
 
-/** Empty while nobody leads. */
+/** Returns the leader's address, or an empty string while there is no leader. */
 function leader(_: Asked, { service }: Backing): Answer {
   const { leader: name } = service.status();
   const led = service.members().find(({ status }) => status.name === name);

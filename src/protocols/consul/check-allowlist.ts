@@ -1,8 +1,14 @@
-/** Where members may go to look after services: an operator names it, since whoever registers chooses the place. */
+/**
+ * Allowlist of the addresses that members may probe for health checks. The operator configures it
+ * to prevent SSRF, because the registering client chooses the check target.
+ */
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
 import type { Probe } from './metadata.js';
 
-/** Clouds tell machines their secrets there: a range that has them among others does not mean them. */
+/**
+ * Cloud metadata endpoints, which serve credentials. They are allowed only when listed
+ * individually, not as part of a wider range.
+ */
 const OF_CLOUDS = [
   '169.254.169.254',
   '169.254.170.2',
@@ -16,7 +22,7 @@ const OF_CLOUDS = [
 export class Reach {
   readonly #ranges: readonly IpRange[];
 
-  /** As in 10.0.0.0/8,::1; undefined: nowhere. */
+  /** @param text Comma-separated IP ranges, such as 10.0.0.0/8,::1. Undefined allows no address. */
   constructor(text: string | undefined) {
     this.#ranges = (text ?? '').split(',').flatMap((range) => parseIpRange(range.trim()) ?? []);
   }
@@ -38,18 +44,21 @@ export class Reach {
 
 type Place = Pick<Probe, 'http' | 'tcp'>;
 
-/** Undefined: it is none. */
+/** Returns the check target as a URL, or undefined if it cannot be parsed. */
 export function urlOf({ http, tcp }: Place): URL | undefined {
   const text = http ?? `tcp://${tcp}`;
   return URL.canParse(text) ? new URL(text) : undefined;
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns the URL's host name, without the brackets around an IPv6 address. */
 export function hostIn({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Names are judged by their address whenever somebody goes there. */
+/**
+ * Returns an error message if the check target is malformed or not allowed. Host names pass here;
+ * their resolved address is checked against the allowlist on every probe.
+ */
 export function placeProblem(place: Place, reach: Reach): string | undefined {
   const said = place.http ?? place.tcp;
   const url = urlOf(place);

@@ -1,6 +1,7 @@
 /**
- * Instances in the words of Consul's catalogue. Each address is a node of its own there, since nothing else is known of machines.
- * Everything that programs of its users read is said, also where Consul may leave it out.
+ * Converts instances to the JSON entries of Consul's catalog API. Each address is presented as its
+ * own Consul node, because Rollcall knows nothing else about machines. Every field that Consul
+ * clients read is included, even where Consul may omit it.
  */
 import { createHash } from 'node:crypto';
 import { withoutReservedTags } from '../../catalog/reserved-tags.js';
@@ -8,27 +9,33 @@ import { receivesTraffic } from '../../catalog/routing.js';
 import type { Instance } from '../../model/instance.js';
 import { ownOf } from './metadata.js';
 
-/** Programs show it as a label; there is one. */
+/** The name of the only datacenter. Clients display it as a label. */
 export const DATACENTER = 'dc1';
 
-/** A check is all that tells whether an instance may be called. */
+/**
+ * Consul check status. It is the only signal that tells a Consul client whether an instance may be
+ * called.
+ */
 export type Status = 'passing' | 'critical';
 
 /** Some clients read weights as 32-bit integers, and fail on the whole list otherwise. */
 const WEIGHT_MAX = 2 ** 31 - 1;
 
-/** The status of an element of `effectiveInstances`. */
+/** Returns the check status of an instance returned by `effectiveInstances`. */
 export function statusOf(instance: Instance): Status {
   return receivesTraffic(instance) ? 'passing' : 'critical';
 }
 
-/** Of the same address always the same. */
+/** Derives a stable, UUID-formatted Consul node ID from an address. */
 function nodeId(address: string): string {
   const hex = createHash('sha256').update(address).digest('hex');
   return hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*$/, '$1-$2-$3-$4-$5');
 }
 
-/** As they were registered, or "version=2" of { version: '2' } and "canary" of { canary: '' }. */
+/**
+ * Returns the Consul tags as they were registered. For other instances, converts { version: '2' }
+ * to "version=2" and { canary: '' } to "canary".
+ */
 export function tagsOf(instance: Pick<Instance, 'tags' | 'zone'>): readonly string[] {
   const own = ownOf(instance);
   if (own !== undefined) return own.tags;
@@ -68,7 +75,10 @@ export function nodeOf(address: string) {
   };
 }
 
-/** The default `weight` is at least 1: Consul refuses 0, and its clients divide by it. */
+/**
+ * Builds a Consul service entry. The default `weight` is at least 1, because Consul rejects 0 and
+ * its clients divide by the weight.
+ */
 export function serviceOf(instance: Instance, weight = Math.max(1, Math.round(instance.weight))) {
   return {
     ID: idOf(instance),
@@ -84,7 +94,10 @@ export function serviceOf(instance: Instance, weight = Math.max(1, Math.round(in
   };
 }
 
-/** The check of an element of `effectiveInstances`: it passes if the instance receives traffic. */
+/**
+ * Builds the Consul check for an instance returned by `effectiveInstances`. The check passes if the
+ * instance receives traffic.
+ */
 export function checkOf(instance: Instance) {
   return checkWith(instance, statusOf(instance));
 }
@@ -131,7 +144,9 @@ export function healthOf(instance: Instance) {
   };
 }
 
-/** One row of the old catalogue, which knows nothing of health. */
+/**
+ * Builds one entry of /v1/catalog/service/NAME, the older endpoint that has no health information.
+ */
 export function catalogOf(instance: Instance) {
   const { ID, Service, Tags, Meta, Address, Port, EnableTagOverride, Weights, ...indexes } =
     serviceOf(instance);

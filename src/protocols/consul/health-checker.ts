@@ -26,7 +26,10 @@ import { delegatedChecks, type Own, ownOf, type Probe } from './metadata.js';
 
 const LOOK_MS = 500;
 
-/** `timedOut`: nothing came back, not even a refusal, so the network may be at fault. */
+/**
+ * The result of a probe. `timedOut` means no response at all, not even "connection refused", so the
+ * network may be at fault.
+ */
 export type ProbeResult = 'failed' | 'timedOut' | 'passed';
 const WORST_FIRST: readonly ProbeResult[] = ['failed', 'timedOut', 'passed'];
 /** Error codes of a probe, or of its name lookup, that got no response. */
@@ -48,7 +51,7 @@ export class Examiner {
   readonly #reach: Reach;
   #services: RollWhole['services'] | undefined;
   #members = '';
-  /** By service, id and incarnation: those that this member looks after. */
+  /** The instances that this member checks, keyed by service, ID and create revision. */
   #patients = new Map<string, Patient>();
   #atOnce = 0;
   #isLooking = false;
@@ -58,7 +61,7 @@ export class Examiner {
     this.#reach = reach;
   }
 
-  /** Returns what ends it. */
+  /** Starts the periodic checks and returns a function that stops them. */
   start(): () => void {
     return this.#backing.time.every(LOOK_MS, () => void this.#look());
   }
@@ -69,14 +72,14 @@ export class Examiner {
     try {
       await this.#findPatients();
     } catch {
-      // It knows no roll yet, or no longer: those that it knows are looked after.
+      // The catalog is not available right now. Keep checking the known targets.
     }
     this.#isLooking = false;
     const nowMs = this.#backing.time.nowMs();
     const due = [...this.#patients.values()].filter(
       (patient) => !patient.isExamined && patient.dueMs <= nowMs,
     );
-    // Who has waited for longest comes first.
+    // Run the most overdue checks first.
     due.sort((one, other) => one.dueMs - other.dueMs);
     for (const patient of due.slice(0, CONSUL_CHECKS_AT_ONCE_MAX - this.#atOnce)) {
       patient.dueMs = nowMs + everyMs(patient.probes);
@@ -100,7 +103,7 @@ export class Examiner {
       const place = `${instance.service}/${instance.id}`;
       if (memberFor(place, names) !== own) continue;
       const key = `${place} ${instance.createRevision}`;
-      // One that is being examined hears of it by the same object.
+      // Reuse the existing object, so that a check in progress sees the updated instance.
       const patient = this.#patients.get(key) ?? { ...UNSEEN, instance, own: said!, probes };
       found.set(key, Object.assign(patient, { instance, own: said!, probes }));
     }
@@ -115,7 +118,8 @@ export class Examiner {
       const found = await Promise.all(patient.probes.map((probe) => runProbe(probe, this.#reach)));
       await this.#tell(patient, WORST_FIRST.find((result) => found.includes(result))!);
     } catch {
-      // His session is over, is somebody else's, or nobody leads: the next look tells.
+      // The session has expired or belongs to another client, or there is no leader. The next check
+      // retries.
     } finally {
       this.#atOnce--;
       patient.isExamined = false;
@@ -128,7 +132,8 @@ export class Examiner {
     const nowMs = this.#backing.time.nowMs();
     patient.illSinceMs = isUp ? undefined : (patient.illSinceMs ?? nowMs);
     const illMs = nowMs - (patient.illSinceMs ?? nowMs);
-    // Who is not renewed leaves.
+    // Stop renewing an instance that has been failing for too long, so that its registration
+    // expires.
     if (own.goneAfterMs !== undefined && illMs > own.goneAfterMs) return;
     const { kept } = this.#backing;
     const holder = await kept.delegatorOf(instance, delegatedChecks(own)!);
@@ -154,7 +159,10 @@ function timeoutOf({ withinMs }: Probe): number {
   return Math.min(withinMs, CONSUL_CHECK_WITHIN_MS_MAX);
 }
 
-/** The same at each member; when one is gone, only those that it had go elsewhere. */
+/**
+ * Chooses the member that checks an instance, by rendezvous hashing. All members get the same
+ * result, and when a member is lost only its instances are reassigned.
+ */
 function memberFor(place: string, names: readonly string[]): string | undefined {
   const rank = (name: string) => createHash('sha256').update(`${name} ${place}`).digest('hex');
   return names
@@ -163,17 +171,21 @@ function memberFor(place: string, names: readonly string[]): string | undefined 
     .at(-1)?.[1];
 }
 
-/** It asks name servers by itself: the system's way waits in the threads that write to disk. */
+/**
+ * Queries name servers directly, because the system resolver (getaddrinfo) blocks the thread pool
+ * that also writes to disk.
+ */
 const resolver = new Resolver({ timeout: 1_000, tries: 2 });
-/** Consul's word for it is a warning, and those are called. */
+/** Consul treats HTTP 429 as "warning", and instances in that state still receive traffic. */
 const TOO_MANY_REQUESTS = 429;
 
-/** Never rejects. */
+/** Runs one HTTP or TCP probe. Never rejects. */
 export async function runProbe(probe: Probe, reach: Reach): Promise<ProbeResult> {
   try {
     const url = urlOf(probe)!;
     const host = hostIn(url);
-    // The connection goes to the very address that was judged: another answer to the same name would lead elsewhere.
+    // Connect to the exact address that passed the allowlist. A second lookup could return a
+    // different one (DNS rebinding).
     const address = isIP(host) ? host : (await resolver.resolve4(host))[0]!;
     if (!reach.has(address)) return 'failed';
     const signal = AbortSignal.timeout(timeoutOf(probe));
@@ -199,11 +211,14 @@ async function listens(host: string, port: number, signal: AbortSignal): Promise
 interface Going {
   readonly address: string;
   readonly signal: AbortSignal;
-  /** Whatever certificate is shown. */
+  /** Whether to accept any server certificate without verification. */
   readonly isTrusting: boolean;
 }
 
-/** A redirection is no answer, and is not followed: it could lead anywhere. */
+/**
+ * Returns whether an HTTP GET of the URL succeeds. A redirect counts as a failure and is not
+ * followed, because it could point outside the allowlist.
+ */
 async function answers(url: URL, { address, signal, isTrusting }: Going): Promise<boolean> {
   const isSecure = url.protocol === 'https:';
   const host = hostIn(url);

@@ -1,6 +1,7 @@
 /**
- * What a service that registered by Consul's API has said, and the roll has no place for: it stands in one tag of its own, so that any
- * member gives it back as it was sent. Consul's ids are unique on one machine only, so that of the roll has the machine's address.
+ * Consul registration fields that have no equivalent in the catalog. They are stored in one
+ * reserved tag, so that any member can return them as they were sent. Consul service IDs are unique
+ * only per machine, so the catalog ID includes the machine's address.
  */
 import {
   type FieldChecks,
@@ -13,37 +14,40 @@ import { madeOnce } from '../../lib/collections/group-by.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
 import { CONSUL_PROBES_MAX } from '../../model/limits.js';
 
-/** JSON of `Own`. No client of Consul sees it. */
+/** The reserved tag that holds `ConsulMetadata` as JSON. It is hidden from Consul clients. */
 export const OWN_TAG = 'consul';
 
 export interface Own {
   readonly id: string;
-  /** Where it registered from: its agent, in Consul's words. Empty: at another Consul. */
+  /**
+   * The source address of the registration, which identifies its agent in Consul's terms. Empty if
+   * it was registered with a real Consul cluster.
+   */
   readonly from: string;
   readonly tags: readonly string[];
-  /** Names of the tags on the roll that were sent as `Meta`. */
+  /** Names of the catalog tags that were sent as `Meta`. */
   readonly meta: readonly string[];
-  /** Of its check. Left out: it has none. */
+  /** The TTL of the service's check. Absent if the service has no check. */
   readonly ttlMs?: number;
-  /** Whether each TTL check passes, in the order of registration. Only with two or more. */
+  /** Whether each TTL check passes, in registration order. Present only with two or more checks. */
   readonly passing?: readonly boolean[] | undefined;
-  /** What members do to see whether it answers. */
+  /** The HTTP and TCP probes that members run against the instance. */
   readonly probes?: readonly Probe[];
-  /** It leaves when it has not answered them for so long. */
+  /** The instance is deregistered after its probes have been failing for this long. */
   readonly goneAfterMs?: number;
-  /** Why it is in maintenance. */
+  /** The reason for maintenance mode. Absent if the instance is not in maintenance. */
   readonly maintenance?: string;
 }
 
-/** One of `http` and `tcp` is there. */
+/** An HTTP or TCP health check. Exactly one of `http` and `tcp` is set. */
 export interface Probe {
-  /** A URL that answers as long as all is well. */
+  /** The URL that responds successfully while the instance is healthy. */
   readonly http?: string;
-  /** HOST:PORT where somebody listens. */
+  /** The HOST:PORT that must accept a TCP connection. */
   readonly tcp?: string;
   readonly everyMs: number;
   readonly withinMs: number;
-  /** Whatever certificate it shows. */
+  /** Whether to skip verification of the server certificate (Consul's `TLSSkipVerify`). */
   readonly isTrusting?: boolean;
 }
 
@@ -92,33 +96,42 @@ export function delegatedChecks({ probes }: Own): string | undefined {
   return probes && JSON.stringify(probes);
 }
 
-/** The name in a Consul tag such as "version=2". */
+/** Returns the name part of a Consul tag, such as "version" for "version=2". */
 export function tagName(tag: string): string {
   return tag.split('=', 1)[0]!;
 }
 
-/** For everybody else: "version=2" is a tag with a value. */
+/**
+ * Converts Consul tags and metadata to catalog tags. For non-Consul clients, "version=2" becomes a
+ * tag with a value.
+ */
 export function rollTags(own: Own, meta: Readonly<Record<string, string>>): Record<string, string> {
   const tags = own.tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
   return { ...Object.fromEntries(tags), ...meta, [OWN_TAG]: JSON.stringify(own) };
 }
 
-/** Whoever says nothing has 1 in Consul, and 100 here: both must be called as often. */
+/**
+ * Converts a Consul weight to a Rollcall weight. The default is 1 in Consul and 100 here, and both
+ * must receive the same share of traffic.
+ */
 export function weightFrom(passing: number): number {
   return passing * FIELD_DEFAULTS.weight;
 }
 
-/** The inverse of `weightFrom`. */
+/** Converts a Rollcall weight back to a Consul weight. The inverse of `fromConsulWeight`. */
 export function registeredWeight({ weight }: Pick<Instance, 'weight'>): number {
   return Math.ceil(weight / FIELD_DEFAULTS.weight);
 }
 
-/** A name on the roll has no slash. */
+/**
+ * Builds the catalog ID from a Consul service ID and its source address. Slashes are escaped
+ * because catalog IDs cannot contain them.
+ */
 export function rollId(id: string, from: string): string {
   return `${id.replaceAll('%', '%25').replaceAll('/', '%2F')}@${from}`;
 }
 
-/** The same registration, with something else said of it. */
+/** Returns a copy of the instance with the given changes applied to its Consul metadata. */
 export function withOwn<Said extends Pick<Instance, 'tags'>>(
   instance: Said,
   changed: Pick<Own, 'passing'> & { readonly maintenance?: string | undefined },

@@ -1,4 +1,7 @@
-/** What a question to Consul's API says besides its path: whose things, which of them, and for how long it waits. */
+/**
+ * Parses the query parameters of a Consul API request: namespace and datacenter, filters, and
+ * blocking query options.
+ */
 import type { Party } from '../../api/member-fanout.js';
 import { parseDuration } from '../../lib/duration.js';
 import { invalid, RollcallError } from '../../model/errors.js';
@@ -7,9 +10,12 @@ import { DEFAULT_NAMESPACE, namespaceProblem } from '../../model/namespace.js';
 import type { Asked } from '../http-common/compat-api.js';
 import { DATACENTER } from './entries.js';
 
-/** Where nobody says how long. */
+/** The wait time of a blocking query that does not specify `wait`. */
 const WAIT_MS_DEFAULT = 300_000;
-/** So much longer at most, drawn for each, that those who began together do not all come back together. */
+/**
+ * Maximum random jitter added to each wait, as a fraction of it, so that queries that started
+ * together do not all return together.
+ */
 const SPREAD = 1 / 16;
 
 export function partyOf({ query, identities }: Pick<Asked, 'query' | 'identities'>): Party {
@@ -27,12 +33,15 @@ export interface Waiting {
   readonly waitMs: number;
 }
 
-/** Undefined: he wants it as it is. `random`: from 0 to 1. */
+/**
+ * Parses the blocking query options. Returns undefined for a non-blocking query. `random` is a
+ * number from 0 to 1, used for jitter.
+ */
 export function waitOf(query: URLSearchParams, random: number): Waiting | undefined {
   const after = Number(query.get('index') || 0);
   if (!Number.isSafeInteger(after) || after < 0) throw invalid('Invalid index');
   const said = query.get('wait') ?? '';
-  // As the language that Consul is written in reads it: a number alone has no unit.
+  // Match Go's duration parser, which Consul uses: a number without a unit is invalid, except 0.
   const waitMs = /^\d+$/.test(said) && said !== '0' ? undefined : parseDuration(said || '0');
   if (waitMs === undefined) throw invalid(`Invalid wait time "${said}": write 10s or 5m`);
   if (after === 0) return undefined;
@@ -46,7 +55,10 @@ export interface Filter {
   readonly passingOnly: boolean;
 }
 
-/** What would narrow the list and is not known here must not be passed over: the caller would call whom he left out. */
+/**
+ * Parses the instance filters. Unsupported filters are rejected rather than ignored, because the
+ * client would otherwise call instances that it meant to exclude.
+ */
 export function filterOf(query: URLSearchParams): Filter {
   for (const name of ['filter', 'node-meta'])
     if (query.get(name))

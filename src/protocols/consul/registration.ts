@@ -1,4 +1,7 @@
-/** A registration as Consul's clients write it: names of fields in any case, null for what is not said, and fields that nobody here knows. */
+/**
+ * Parses a service registration as Consul clients send it: field names are case-insensitive, null
+ * means unset, and unknown fields are ignored.
+ */
 import { reservedNameProblem } from '../../catalog/reserved-tags.js';
 import { parseDuration } from '../../lib/duration.js';
 import { invalid } from '../../model/errors.js';
@@ -14,7 +17,7 @@ import { type Own, type Probe, rollId, rollTags, tagName, weightFrom } from './m
 
 type Said = ReadonlyMap<string, unknown>;
 
-/** By their names in small letters. */
+/** Returns the fields of a JSON object, keyed by lowercase name. */
 function fieldsOf(value: unknown, what: string): Said {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw invalid(`${what} must be a JSON object`);
@@ -26,7 +29,7 @@ export function bodyOf(text: string): Said {
   try {
     value = JSON.parse(text);
   } catch {
-    // Said below: what the parser says names characters of the text.
+    // Reported below with a generic message, because the parser's error quotes part of the input.
   }
   return fieldsOf(value, 'the body');
 }
@@ -43,29 +46,32 @@ function listIn(said: Said, name: string): readonly unknown[] {
   throw invalid(`${name} must be a list`);
 }
 
-/** Where none is said, as in Consul. */
+/** The check interval when none is specified, as in Consul. */
 const CHECK_EVERY_MS = 10_000;
-/** Whoever wants less gets this in Consul, too. */
+/** Shorter `DeregisterCriticalServiceAfter` values are raised to this minimum, as in Consul. */
 const GONE_AFTER_MS_MIN = 60_000;
-/** So that two in a row may fail. */
+/** The TTL spans three probe intervals, so that two consecutive probes may be missed. */
 const LOOKS_PER_TTL = 3;
 const CHECKS_OF_AGENTS = ['GRPC', 'UDP', 'Args', 'Script', 'DockerContainerID'];
 
 export interface Registration {
   readonly service: string;
   readonly id: string;
-  /** Empty: it is where the request comes from. */
+  /** The instance's address. Empty means the source address of the request. */
   readonly address: string;
   readonly port: number;
   readonly zone: string;
   readonly weight?: number;
   readonly tags: Readonly<Record<string, string>>;
   readonly state: 'UP' | 'DOWN';
-  /** Left out: it stays until somebody takes it off. */
+  /** Absent for a static registration, which remains until it is explicitly deregistered. */
   readonly ttlMs?: number;
 }
 
-/** `from`: the source address of the request. `reach`: where members may run checks. */
+/**
+ * Parses the body of a registration request. `sourceAddress` is where the request came from, and
+ * `allowlist` holds the addresses that members may probe.
+ */
 export function registrationIn(said: Said, from: string, reach: Reach): Registration {
   const name = textIn(said, 'Name');
   const id = textIn(said, 'ID') || name;
@@ -104,7 +110,7 @@ function weightIn(said: Said): { readonly weight?: number } {
 }
 
 interface Check {
-  /** Left out: members look after it. */
+  /** The TTL of a TTL check. Absent for HTTP and TCP checks, which members run. */
   readonly ttlMs?: number;
   readonly probe?: Probe;
   readonly goneAfterMs?: number;
@@ -115,7 +121,10 @@ type Checks = Pick<Own, 'ttlMs' | 'passing' | 'probes' | 'goneAfterMs'> & {
   readonly isPassing: boolean;
 };
 
-/** The strictest, where there are several: whoever misses one of them is critical in Consul. */
+/**
+ * Combines the checks of a registration, using the strictest values. In Consul, a service that
+ * fails any one check is critical.
+ */
 function checksIn(said: Said, reach: Reach): Checks | undefined {
   const one = said.get('check');
   const all = [...(one === undefined || one === null ? [] : [one]), ...listIn(said, 'Checks')];

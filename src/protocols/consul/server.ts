@@ -1,4 +1,7 @@
-/** The Consul door: programs that follow services by Consul's HTTP API follow this roll, and stay as they are. */
+/**
+ * The Consul protocol adapter. Applications that discover services through Consul's HTTP API can
+ * use the Rollcall catalog without changes.
+ */
 
 import { type ErrorCode, RollcallError } from '../../model/errors.js';
 import type { DoorContext, OpenDoor } from '../../server/protocol.js';
@@ -10,7 +13,10 @@ import { Reach } from './check-allowlist.js';
 import { Examiner } from './health-checker.js';
 import { partyOf } from './query-options.js';
 
-/** Whoever gets any of these goes on with the list that he has. All others are 500. */
+/**
+ * HTTP status for each error code; all other codes map to 500. On any of these errors a Consul
+ * client keeps its cached instance list.
+ */
 const STATUS: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   TOO_LARGE: 413,
@@ -22,7 +28,9 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   ID_IN_USE: 409,
 };
 
-/** What programs of Consul's users also ask for. They are told where there is something like it. */
+/**
+ * Consul endpoints that Rollcall does not implement. The error points the client to an alternative.
+ */
 const ELSEWHERE: readonly GuestRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'].flatMap((path) =>
   (['GET', 'PUT', 'DELETE'] as const).map((verb) => ({
     verb,
@@ -41,7 +49,7 @@ const consulApi = (reach: Reach): GuestApi => ({
   name: 'consul',
   routes: [...agentRoutes(reach), ...CATALOG_ROUTES, ...ELSEWHERE],
   tokenOf: ({ headers, query }) => {
-    // Programs without a token send an empty one.
+    // Clients without a token send an empty one.
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
     return token === '' ? headers.authorization : `Bearer ${token}`;
   },

@@ -1,4 +1,7 @@
-/** Who may ask, by address, and how much in a second. */
+/**
+ * Source address allowlist and per-client rate limiter for DNS queries, with fixed one-second
+ * windows.
+ */
 import type { Party } from '../../api/member-fanout.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
@@ -6,7 +9,7 @@ import { DNS_QUESTIONS_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from '../..
 import type { KeptService } from './service-cache.js';
 import type { Reply } from './wire/reply.js';
 
-/** This machine, and networks that the internet does not lead to. */
+/** Loopback, link-local and private ranges, which are not routable from the internet. */
 export const NEAR = [
   '127.0.0.0/8',
   '10.0.0.0/8',
@@ -18,20 +21,23 @@ export const NEAR = [
   'fe80::/10',
 ].join(',');
 
-/** Undefined: one of them is no address, nor a range of them. */
+/** Parses comma-separated IP addresses and ranges. Returns undefined if any of them is invalid. */
 export function rangesIn(text: string): readonly IpRange[] | undefined {
   const ranges = text.split(',').map((part) => parseIpRange(part.trim()));
   return ranges.every((range) => range !== undefined) ? ranges : undefined;
 }
 
-/** Who is answered; or why not. `silent`: not even a refusal, which would cost as much as an answer. */
+/**
+ * The client to respond to, or the reason for rejecting its query. `silent` drops the query,
+ * because sending REFUSED would cost as much as a response.
+ */
 export type Reception = Asker | 'refused' | 'silent';
 
 export interface Asker {
   readonly isWelcome: boolean;
   readonly party: Party;
   questions: number;
-  /** What he was told in this second, by the question. */
+  /** The replies sent to this client in the current window, keyed by question. */
   readonly told: Map<string, Told>;
 }
 
@@ -45,7 +51,9 @@ const SECOND_MS = 1_000;
 
 export class Askers {
   readonly #ranges: readonly IpRange[];
-  /** Of this second. There are no more of them than packets. */
+  /**
+   * The clients seen in the current window. Its size is bounded by the number of packets received.
+   */
   readonly #askers = new Map<string, Asker>();
   #endsAtMs = 0;
   #refusals = 0;
@@ -55,7 +63,7 @@ export class Askers {
   }
 
   isWelcome(address: string): boolean {
-    // The zone of a link-local address is this machine's own name for a cable.
+    // Strip the zone ID of a link-local address, which only names a local interface.
     const parsed = parseIp(address.split('%', 1)[0]!);
     return parsed !== undefined && this.#ranges.some((range) => isInRange(parsed, range));
   }

@@ -1,4 +1,7 @@
-/** The door itself, without its sockets: bytes of a question in, bytes of its answer out. */
+/**
+ * The DNS query handler, independent of sockets: it takes the bytes of a query and returns the
+ * bytes of the response.
+ */
 
 import { Rolls } from '../../api/cache/catalog-cache.js';
 import { type Fault, faultsTo } from '../../api/fault-isolation.js';
@@ -29,7 +32,7 @@ type Terms = Pick<DoorContext, 'service' | 'metrics' | 'logger' | 'choices' | 'b
 export interface Packet {
   readonly message: Buffer;
   readonly asker: Asker;
-  /** That he takes; left out: what the question says. */
+  /** The maximum response size. Defaults to the size that the query advertises. */
   readonly bytesMax?: number;
 }
 
@@ -43,7 +46,7 @@ export class DnsDoor {
   readonly askers: Askers;
   readonly #stopSweeping: () => void;
   #waiting = 0;
-  /** The order of addresses moves with each question. */
+  /** Counter that rotates the order of addresses with each query (round-robin DNS). */
   #turn = 0;
 
   constructor({ service, metrics, logger, choices = {}, beside = [], ports }: Terms) {
@@ -69,7 +72,10 @@ export class DnsDoor {
     });
   }
 
-  /** Undefined: it gets none. At once where it can be, and never rejects. */
+  /**
+   * Returns the response to a query, or undefined if the packet is dropped. Returns synchronously
+   * when it can, and never rejects.
+   */
   answer(packet: Packet): Buffer | undefined | Promise<Buffer> {
     const { message, asker } = packet;
     const question = readQuestion(message);
@@ -89,13 +95,15 @@ export class DnsDoor {
     return writeAnswer(message, question, { reply, turn: this.#turn });
   }
 
-  /** To somebody who may not ask. */
+  /** Builds a REFUSED response for a client that is not allowed to query. */
   refuse(message: Buffer): Buffer | undefined {
     const question = readQuestion(message);
     return question && this.#refuse(message, { ...question, refusal: RCODE.refused });
   }
 
-  /** He asks too much, and an answer would cost what he may not have. */
+  /**
+   * Records a query that was dropped without a response because its client exceeded the rate limit.
+   */
   ignore(): void {
     this.#metrics.asked('ignored');
   }
@@ -115,7 +123,8 @@ export class DnsDoor {
     if (!this.#directory.isKnown && !(await this.#learnt())) return RCODE.failed;
     const ask = () => this.#zone.answer(question, asker, bytesMax);
     try {
-      // A set that ends while it is read has given way to other rules: there is another one.
+      // Retry once: a cached service that is closed during the read was invalidated by a change of
+      // RBAC rules, and a new entry replaces it.
       return await ask().catch((error: unknown) => (isOver(error) ? ask() : Promise.reject(error)));
     } catch (error) {
       return this.#codeOf(error);
@@ -128,7 +137,11 @@ export class DnsDoor {
     return isDenied ? RCODE.refused : RCODE.failed;
   }
 
-  /** "Nobody" would be believed, and a failure makes some proxies drop a request: a moment more harms less than either. */
+  /**
+   * Waits briefly for the service index to load, and resolves to whether it did. A short delay does
+   * less harm than the alternatives: clients would trust an empty response, and SERVFAIL makes some
+   * proxies drop a request.
+   */
   #learnt(): Promise<boolean> {
     if (this.#waiting >= DNS_WAITING_MAX) return Promise.resolve(false);
     this.#waiting += 1;

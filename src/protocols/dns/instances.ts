@@ -1,4 +1,4 @@
-/** Which instances an answer has, and with which weights. Pure. */
+/** Selects the instances for a DNS response and computes their weights. Has no side effects. */
 import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js';
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
@@ -7,19 +7,21 @@ import type { Split } from '../../model/split.js';
 export interface Target {
   readonly address: IpAddress;
   readonly port: number;
-  /** As HAProxy reads it: 256 times its own, which goes from 1 to 256. */
+  /**
+   * The SRV weight, scaled for HAProxy: 256 times HAProxy's own weight, which ranges from 1 to 256.
+   */
   readonly weight: number;
 }
 
 const WEIGHT_STEP = 256;
 const WEIGHT_MAX = 255;
 
-/** The format of address records, which carry no weights. */
+/** The weight format for A and AAAA records, which carry no weights. */
 export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
 
 /**
- * The endpoints that a name stands for, with effective weights, in the order of registration.
- * `choice` is the label before the service: empty, "first", "primary" or a tag.
+ * Returns the endpoints that a name resolves to, with effective weights, in registration order.
+ * `selector` is the label before the service name: empty, "first", "primary" or a tag.
  */
 export function chosen(
   instances: readonly Instance[],
@@ -29,7 +31,10 @@ export function chosen(
   return effectiveEndpoints(matching(instances, choice, split), split, format);
 }
 
-/** "first" and "primary" name one instance that clients rely on, so never a suspect. */
+/**
+ * Returns the instances that match the selector. "first" and "primary" select a single instance
+ * that clients rely on, so they never select a suspect.
+ */
 function matching(
   instances: readonly Instance[],
   choice: string,
@@ -47,7 +52,10 @@ function matching(
   return [others.reduce((last, one) => (one.revision > last.revision ? one : last), first)];
 }
 
-/** "canary" for a tag without a value; "version-8" or "version=8" for one that has one; "replica" for a role. */
+/**
+ * Returns whether the selector matches a tag: "canary" for a tag without a value, "version-8" or
+ * "version=8" for a tag with one, and "replica" for a role.
+ */
 function hasTag({ tags }: Instance, choice: string): boolean {
   return Object.entries(tags).some(([name, value]) => {
     const texts = value === '' ? [name] : [`${name}=${value}`, `${name}-${value}`];
@@ -69,13 +77,13 @@ export function targetsOf(
   });
 }
 
-/** None for the name of a host. */
+/** Returns the parsed address if `host` is an IP literal, or an empty list if it is a host name. */
 export function addressesIn(host: string): readonly IpAddress[] {
   const address = parseIp(host);
   return address === undefined ? [] : [address];
 }
 
-/** Each once: several instances may be on one machine. */
+/** Removes duplicate addresses, since several instances may run on one machine. */
 export function distinct(addresses: readonly IpAddress[]): readonly IpAddress[] {
   return [...new Map(addresses.map((address) => [address.join(), address])).values()];
 }

@@ -1,40 +1,49 @@
 /**
- * What a name below the zone stands for. Pure: which services there are is told by the caller.
+ * Parses DNS names within the zone. Has no side effects: the caller supplies the index of services.
  *
  * ```
  * web                  the instances of web          _web._tcp         the same, with ports and weights
  * canary.web           those with the tag canary     _web._canary      the same
- * primary.db, first.db the one that is active        _db._primary      the same
- * 0a000001.addr        10.0.0.1, for ever            ns.addr           the members
+ * primary.db, first.db the active instance           _db._primary      the same
+ * 0a000001.addr        always 10.0.0.1               ns.addr           the members
  * ```
  */
 import type { IpAddress } from '../../lib/net/address.js';
 
-/** Services by what they are called here. */
+/** Looks up services by their DNS names. */
 export interface Directory {
-  /** As it is written on the roll. Small and capital letters are the same here, and so are "-" and "_". */
+  /**
+   * Returns the service's name as spelled in the catalog. The lookup ignores case and treats "-"
+   * and "_" as equal.
+   */
   find(name: string): string | undefined;
-  /** Some service is called so from a dot on. */
+  /** Returns whether some service name ends with a dot followed by `name`. */
   endsSome(name: string): boolean;
 }
 
 export type Meaning =
-  /** It is there, and says nothing by itself. */
+  /** A name that exists but has no records of its own (an empty non-terminal). */
   | { readonly type: 'place' }
   | { readonly type: 'members' }
   | { readonly type: 'address'; readonly address: IpAddress }
   | { readonly type: 'terms'; readonly service: string }
-  /** `choice`: a tag, "first" or a role; empty: all of them. */
+  /** A service's instances. `selector` is a tag, "first" or a role; empty selects all instances. */
   | { readonly type: 'service'; readonly service: string; readonly choice: string };
 
 const PLACE = { type: 'place' } as const;
 const ADDRESSES = 'addr';
 const HEX_ADDRESS = /^(?:[0-9a-f]{8}|[0-9a-f]{32})$/;
-/** By which gRPC asks how calls are to be spread. */
+/**
+ * The prefix of the TXT record in which gRPC clients look up the service config (load balancing
+ * policy).
+ */
 const TERMS = '_grpc_config.';
 const PROTOCOLS: readonly string[] = ['_tcp', '_udp'];
 
-/** `name`: in small letters, without the zone; empty for the zone itself. Undefined: there is no such name. */
+/**
+ * Parses `name`, which is lowercase and relative to the zone (empty for the zone apex). Returns
+ * undefined if the name does not exist.
+ */
 export function meaningOf(name: string, directory: Directory): Meaning | undefined {
   if (name === '' || PROTOCOLS.includes(name)) return PLACE;
   if (name.startsWith(TERMS)) {
@@ -58,7 +67,7 @@ function byProtocol(name: string, directory: Directory): Meaning | undefined {
   return service === undefined ? undefined : { type: 'service', service, choice };
 }
 
-/** Services and tags may have dots: the longest service that there is counts. */
+/** Parses TAG.SERVICE. Both parts may contain dots, so the longest existing service name wins. */
 function byTag(name: string, directory: Directory): Meaning | undefined {
   for (let from = 0; ; ) {
     const service = directory.find(name.slice(from));
@@ -78,7 +87,10 @@ function fixedName(name: string): Meaning | undefined {
   return { type: 'address', address: [...Buffer.from(hex, 'hex')] };
 }
 
-/** Whoever asks for it is told the address, whoever stands there by then. */
+/**
+ * Returns a name that encodes the address and always resolves to it, regardless of which instance
+ * runs there.
+ */
 export function nameOfAddress(address: IpAddress, zone: string): string {
   return `${Buffer.from(address).toString('hex')}.${ADDRESSES}.${zone}`;
 }

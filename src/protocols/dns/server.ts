@@ -1,4 +1,7 @@
-/** The DNS door: names of services for whatever resolves names, over UDP and TCP at one port. Owns its sockets. */
+/**
+ * The DNS server. It resolves service names over UDP and TCP on the same port, and owns the
+ * sockets.
+ */
 import { createSocket, type Socket as PacketSocket, type RemoteInfo } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -21,7 +24,7 @@ export async function openDnsDoor(context: DoorContext): Promise<OpenDoor> {
     isPlain: true,
     welcome: ({ socket, problem, keep }) => {
       const address = plainAddress(socket.remoteAddress ?? '');
-      // There is no word for it before a question.
+      // DNS has no way to report an error before a query arrives, so just close the connection.
       if (problem !== undefined || !door.askers.isWelcome(address)) return void socket.destroy();
       keep([`ip:${address}`]);
       void converse(door, { socket, address }, unread);
@@ -42,10 +45,14 @@ export async function openDnsDoor(context: DoorContext): Promise<OpenDoor> {
   };
 }
 
-/** What comes while the member does something else waits here: some thousand questions. */
+/**
+ * The size of the UDP receive buffer, which holds a few thousand queries while the member is busy.
+ */
 const WAITING_BYTES = 1024 * 1024;
 
-/** Rejects with the code of the system when it cannot listen at one of them. */
+/**
+ * Binds a UDP socket on every address of the host. Rejects with the system error if any bind fails.
+ */
 async function listenForPackets(door: DnsDoor, at: string): Promise<readonly PacketSocket[]> {
   const { host, port } = parseHostPort(at)!;
   const sockets: PacketSocket[] = [];
@@ -69,7 +76,7 @@ function listen(door: DnsDoor, { address, port, family }: At): Promise<PacketSoc
   const socket = createSocket({
     type: family === 4 ? 'udp4' : 'udp6',
     recvBufferSize: WAITING_BYTES,
-    // Answers go to an address, where nothing is to be looked up.
+    // Responses always go to an IP address, so skip name resolution.
     lookup: (host, _, found) => found(null, host, family),
   });
   socket.on('message', (message, from) => receive(door, socket, message, from));
@@ -77,7 +84,7 @@ function listen(door: DnsDoor, { address, port, family }: At): Promise<PacketSoc
     socket.once('error', reject);
     socket.bind({ address, port }, () => {
       socket.off('error', reject);
-      // An answer that cannot be sent is asked for again.
+      // Ignore send errors: the client retries its query.
       socket.on('error', () => {});
       resolve(socket);
     });
@@ -92,18 +99,21 @@ function receive(door: DnsDoor, socket: PacketSocket, message: Buffer, from: Rem
   else if (answer !== undefined) send(socket, answer, from);
 }
 
-/** It leaves at once where nobody waits to hear of it. The socket may have been closed meanwhile. */
+/**
+ * Sends a UDP response. Without a completion callback, Node.js sends it immediately. Errors are
+ * ignored because the socket may have been closed in the meantime.
+ */
 function send(socket: PacketSocket, answer: Buffer, { port, address }: RemoteInfo): void {
   try {
     socket.send(answer, port, address);
   } catch {}
 }
 
-/** A name, and what else may stand behind it. */
+/** Maximum size of a query over TCP: enough for a name and any additional records. */
 const QUESTION_BYTES_MAX = 4_096;
-/** Answered before others have their turn. */
+/** Number of queries that one connection handles before it yields to the event loop. */
 const AT_ONCE_MAX = 64;
-/** For somebody who asks too much. */
+/** How long a rate-limited TCP client waits before admission is retried. */
 const PAUSE_MS = 100;
 
 interface Conversation {
@@ -111,7 +121,7 @@ interface Conversation {
   readonly address: string;
 }
 
-/** Ends with the connection, and never rejects. */
+/** Handles queries on a TCP connection until it closes. Never rejects. */
 async function converse(
   door: DnsDoor,
   { socket, address }: Conversation,
@@ -130,12 +140,15 @@ async function converse(
     }
     socket.end();
   } catch {
-    // Whoever breaks it off, or sends what is no question, has ended it.
+    // The client aborted the connection or sent an invalid query.
     socket.destroy();
   }
 }
 
-/** Whoever asks too much waits, and is not read meanwhile. */
+/**
+ * Waits until the rate limiter admits the query. The socket is not read meanwhile, which applies
+ * backpressure.
+ */
 async function received(door: DnsDoor, address: string): Promise<Asker> {
   for (;;) {
     const asker = door.askers.receive(address, door.ports.nowMs());

@@ -1,6 +1,7 @@
 /**
- * Services that are asked for again and again, so that most answers need no more than a look at whether anything has changed. Where it
- * depends on his address what somebody may see, each question is asked of the roll.
+ * Cache of frequently queried services, so that most DNS responses need only a check for changes.
+ * If permissions depend on the client's address, the cache is bypassed and every query reads the
+ * catalog.
  */
 
 import type { Rolls } from '../../api/cache/catalog-cache.js';
@@ -11,7 +12,10 @@ import type { Access } from '../../server/service.js';
 type Instances = readonly Instance[];
 
 export interface KeptService {
-  /** As it is now, the same array as long as nothing changes. Undefined: it has to be read anew. */
+  /**
+   * The current instances; the array stays identical until something changes. Undefined if the
+   * service must be read again.
+   */
   readonly instances: Instances | undefined;
 }
 
@@ -25,7 +29,10 @@ export class KeptServices {
     this.#access = access;
   }
 
-  /** `read`: what the reader was shown just now. Undefined where readers differ, or when that holds no longer. */
+  /**
+   * Caches a service, given the `instances` just returned to `principal`. Returns undefined if
+   * visibility differs between clients, or if `instances` is already stale.
+   */
   keep(service: string, reader: Party, read: Instances): KeptService | undefined {
     if (this.#access.heedsAddresses) return undefined;
     const known = this.#kept.get(service);
@@ -36,13 +43,13 @@ export class KeptServices {
       this.#access,
       this.#rolls.follow(service, reader, () => {}),
     );
-    // Another set may have taken its place, and may know nothing yet.
+    // The catalog cache may have replaced its entry with one that has not loaded yet.
     if (kept.instances !== read) return void kept.stop();
     this.#kept.set(service, kept);
     return kept;
   }
 
-  /** Lets go of those that nobody has asked for since the last time. */
+  /** Evicts the services that have not been queried since the last sweep. */
   sweep(): void {
     for (const [service, kept] of this.#kept) {
       if (kept.wasAsked) kept.wasAsked = false;
@@ -57,7 +64,7 @@ export class KeptServices {
 class Kept implements KeptService {
   readonly #access: Access;
   readonly #followed: ReturnType<Rolls['follow']>;
-  /** Of the rules by which readers may see it. */
+  /** Identifies the version of the RBAC rules under which the service was cached. */
   readonly #era: object;
   wasAsked = true;
 
@@ -73,7 +80,7 @@ class Kept implements KeptService {
     try {
       return this.#followed.show().instances;
     } catch {
-      // The set has ended; whoever reads it anew hears why, if that lasts.
+      // The subscription has closed. If the cause persists, the next read reports it.
       return undefined;
     }
   }

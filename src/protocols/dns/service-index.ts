@@ -1,6 +1,6 @@
 /**
- * Which services there are, kept true by a watch of their names: whoever asks for thousands of names that nobody has costs no more
- * than the packets.
+ * Index of service names for DNS, kept up to date by a watch. Queries for nonexistent names are
+ * resolved from this index, so a flood of them costs no more than handling the packets.
  */
 
 import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
@@ -19,16 +19,16 @@ const AGAIN_MS = 250;
 export class LiveDirectory implements CallSink {
   readonly #context: CallContext;
   #names = new Set<string>();
-  /** What parts of a snapshot have shown so far. */
+  /** The names received so far in a snapshot that is still incomplete. */
   #coming: Set<string> | undefined;
-  /** By how they are asked for; made when somebody asks after a change. */
+  /** Lookup tables keyed by normalized name, rebuilt lazily on the first query after a change. */
   #index: Index | undefined;
   #attachment: Attachment | undefined;
   #isWhole = false;
-  /** A leader has stood behind this member since it started. */
+  /** Whether a leader has confirmed this member's state since the member started. */
   #isVouched = false;
   #isClosed = false;
-  /** Told once, when the services are known. */
+  /** Callbacks to call once, when the index becomes ready. */
   readonly #waiting = new Set<() => void>();
 
   constructor(context: CallContext) {
@@ -40,13 +40,18 @@ export class LiveDirectory implements CallSink {
     return this.#isWhole && this.#isVouched;
   }
 
-  /** Once, unless he waits no longer: by what this answers. */
+  /**
+   * Calls `callback` once when the index becomes ready. Returns a function that cancels the wait.
+   */
   whenKnown(tell: () => void): () => void {
     this.#waiting.add(tell);
     return () => void this.#waiting.delete(tell);
   }
 
-  /** The directory of one client. Services that it may not read do not exist there. */
+  /**
+   * Returns the index as one client sees it. Services that the client may not read appear not to
+   * exist.
+   */
   filter(mayRead: (service: string) => boolean): Directory {
     return {
       find: (name) => {
@@ -68,7 +73,10 @@ export class LiveDirectory implements CallSink {
     return 0;
   }
 
-  /** What was known stays known until a new watch says otherwise. */
+  /**
+   * Restarts the watch after a failure. The existing names are served until the new watch replaces
+   * them.
+   */
   fail(_: RollcallError): void {
     const { ports } = this.#context;
     const ended = this.#attachment;
@@ -154,5 +162,8 @@ function indexOf(names: Iterable<string>): Index {
   return { services, ends };
 }
 
-/** Java takes no host with "_". */
+/**
+ * Normalizes a name for lookup. "_" is treated as "-" because Java rejects host names that contain
+ * "_".
+ */
 const spelling = (name: string): string => name.toLowerCase().replaceAll('_', '-');

@@ -1,6 +1,6 @@
 /**
- * What is answered to a question. A reply is made once for each service as it stands and each question, and kept for as long as
- * nothing changes there.
+ * The DNS zone, which builds the reply to each question. A reply is encoded once for each question
+ * and service state, and cached until the service changes.
  */
 
 import type { Rolls } from '../../api/cache/catalog-cache.js';
@@ -33,39 +33,48 @@ export interface ZoneTerms {
   readonly rolls: Rolls;
   readonly kept: KeptServices;
   readonly directory: LiveDirectory;
-  /** In small letters: names below each mean the same. */
+  /** The lowercase zone names. A name resolves the same way in each of them. */
   readonly zones: readonly string[];
-  /** Seconds for which an answer may be used again. */
+  /** The TTL of records, in seconds. */
   readonly ttl: number;
 }
 
 interface Place {
   readonly question: Question;
   readonly zone: string;
-  /** Of the whole message. */
+  /** Maximum size of the whole response message. */
   readonly bytesMax: number;
 }
 
-/** Where a reply is cut: whoever names a size of his own would have one made for himself. */
+/**
+ * Replies are truncated only at these sizes, so that clients advertising arbitrary sizes do not
+ * each get their own cached reply.
+ */
 const CUTS = [8_192, 4_096, 1_232, 512];
 const TERMS = '{"loadBalancingConfig":[{"round_robin":{}}]}';
 
 export class Zone {
   readonly #terms: ZoneTerms;
-  /** By the instances that they tell of. */
+  /** Cached replies, keyed by the instance list they were built from. */
   readonly #replies = new WeakMap<readonly Instance[], Map<string, Reply>>();
 
   constructor(terms: ZoneTerms) {
     this.#terms = terms;
   }
 
-  /** What he was told just now, when that still holds: for whoever asks a thousand times a second. */
+  /**
+   * Returns the reply last sent to this client for the same question, if it is still valid. This is
+   * the fast path for clients that query thousands of times a second.
+   */
   again({ name, type }: Question, { told }: Asker, bytesMax: number): Reply | undefined {
     const last = told.get(`${name} ${type} ${bytesMax}`);
     return last !== undefined && last.service.instances === last.instances ? last.reply : undefined;
   }
 
-  /** Or why there is none. Rejects with a RollcallError when nothing is known, or he may not read there. */
+  /**
+   * Returns the reply to a question, or an error code. Rejects with a RollcallError if the
+   * service's state is unavailable or the client may not read it.
+   */
   async answer(question: Question, asker: Asker, bytesMax: number): Promise<Reply | Rcode> {
     const { party } = asker;
     const { name } = question;
@@ -76,7 +85,8 @@ export class Zone {
     const below = name.slice(0, Math.max(0, name.length - zone.length - 1));
     let meaning = this.#resolve(below, party);
     if (meaning === 'denied') {
-      // The client may have been granted a role at another member a moment ago.
+      // The client may have just been granted a role through another member, so catch up and check
+      // again.
       await new Promise<void>((resolve) => member.access.whenCertain(resolve));
       meaning = this.#resolve(below, party);
     }
@@ -118,7 +128,8 @@ export class Zone {
       const content = this.#about(chosen(instances, choice, format), place);
       const reply = this.#write({ ...place, bytesMax }, content);
       if (replies.size >= DNS_REPLIES_KEPT_MAX) replies.clear();
-      // There are more tags that nobody has than those that somebody has.
+      // Do not cache NXDOMAIN replies: there is no limit to the nonexistent tags that clients can
+      // query.
       if (content.rcode === RCODE.ok) replies.set(key, reply);
       return reply;
     };
@@ -185,7 +196,10 @@ export class Zone {
     return { type: 'authority', zone, ttl: this.#terms.ttl } as const;
   }
 
-  /** The name is there; without an answer of that type it is said for how long that holds. */
+  /**
+   * Builds a NOERROR reply for an existing name. If it has no records of the queried type, the SOA
+   * record gives the negative caching TTL.
+   */
   #given(answers: readonly ResourceRecord[], zone: string, isTurned = false): Content {
     const authority = answers.length > 0 ? [] : [{ owner: zone, data: this.#authority(zone) }];
     return { rcode: RCODE.ok, answers, authority, additional: [], isTurned };

@@ -1,6 +1,7 @@
 /**
- * The roll as lists of Eureka: all services, one, or one instance, in JSON and in XML. Its clients compare a hash that only counts, so
- * what has changed since is not told but the whole, which is right after any gap.
+ * Encodes the catalog as Eureka responses (all applications, one application or one instance) in
+ * JSON and XML. Eureka clients verify a delta with a hash that only counts instances, so a delta
+ * request also gets the full list, which is correct after any gap.
  */
 
 import type { RollSet, RollWhole } from '../../catalog/catalog-reader.js';
@@ -14,7 +15,7 @@ import { type Described, describe, statusOf } from './instance.js';
 
 export type Format = 'json' | 'xml';
 
-/** What stands before something, and what behind it. */
+/** The text that precedes and the text that follows an element. */
 type Around = readonly [string, string];
 
 interface Form {
@@ -22,7 +23,10 @@ interface Form {
   readonly all: (changed: number, hash: string) => Around;
   readonly one: Around;
   readonly application: (name: string) => Around;
-  /** Each is written once for as long as it stays as it is: every change is told with all the others. */
+  /**
+   * Serializes an instance. The result is memoized while the instance is unchanged, because every
+   * change resends the full list.
+   */
   readonly instance: (instance: Instance) => string;
 }
 
@@ -49,7 +53,10 @@ const FORMS: Readonly<Record<Format, Form>> = {
   },
 };
 
-/** Clients read both formats of the same list. */
+/**
+ * The Java class of `dataCenterInfo`. It is the same in JSON and XML, since clients read the same
+ * list in both formats.
+ */
 const CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
 
 /** Eureka's clients do not balance by weight. */
@@ -86,7 +93,10 @@ export function writeOne(
   });
 }
 
-/** One instance, also of a version that the lists leave out. Undefined if there is none. */
+/**
+ * Encodes one instance, even if its version receives no traffic and is omitted from the lists.
+ * Returns undefined if it does not exist.
+ */
 export function instanceText(
   { instances, settings }: Service,
   id: string,
@@ -117,7 +127,10 @@ function* listTexts(instances: readonly Instance[], [head, end]: Around, format:
   yield end;
 }
 
-/** "DOWN_1_UP_9_": how many are in which status. */
+/**
+ * Computes Eureka's `apps__hashcode`, the number of instances in each status, such as
+ * "DOWN_1_UP_9_".
+ */
 function hashOf(instances: readonly Instance[]): string {
   const counts = new Map<string, number>();
   for (const instance of instances) {
@@ -128,7 +141,7 @@ function hashOf(instances: readonly Instance[]): string {
   return statuses.map((status) => `${status}_${counts.get(status)}_`).join('');
 }
 
-/** What both formats write in the same way, in the order in which Eureka does. */
+/** Returns the fields that are the same in JSON and XML, in the order that Eureka writes them. */
 function plainFields(described: Described) {
   const { id, app, service, hostName, ipAddr, status, urls, updatedAt, dirtyAt } = described;
   return {
@@ -148,7 +161,10 @@ function plainFields(described: Described) {
   };
 }
 
-/** A server has one port: the other is off, with the number that clients take to be none. */
+/**
+ * Returns Eureka's `port` and `securePort`. An instance has one port, so the other is disabled,
+ * with a number that clients treat as unset.
+ */
 function portsOf({ port, isSecure }: Described) {
   return {
     port: { number: port, isOn: !isSecure },
@@ -189,7 +205,10 @@ function instanceXml(described: Described): string {
   return `<instance>${parts.join('')}</instance>`;
 }
 
-/** What has no name in XML is left out: one would make the whole list unreadable. */
+/**
+ * Matches valid XML element names. Other keys are omitted, because one would make the whole list
+ * unparsable.
+ */
 const XML_NAME = /^[a-z_][\w.-]*$/i;
 
 function group(name: string, fields: Readonly<Record<string, string | number>>): string {
@@ -198,7 +217,7 @@ function group(name: string, fields: Readonly<Record<string, string | number>>):
 }
 
 const ESCAPED: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
-/** No XML may hold them, whatever stands for them. */
+/** Characters that XML does not allow, even as character references. */
 const FORBIDDEN = /[^\t\n\r\u{20}-\u{D7FF}\u{E000}-\u{FFFD}\u{10000}-\u{10FFFF}]/gu;
 
 function element(name: string, value: string | number): string {

@@ -1,6 +1,6 @@
 /**
- * An instance in the words of Eureka, and back. What its clients say of themselves and the roll has no place for stands in one tag of
- * its own, so that others get it as it was sent.
+ * Converts instances to and from Eureka's format. Fields that have no equivalent in the catalog are
+ * stored in one reserved tag, so that other clients receive them as they were sent.
  */
 
 import {
@@ -18,12 +18,12 @@ import type { Instance, InstanceState } from '../../model/instance.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
 import { numberOf, type Said, textOf } from './request-body.js';
 
-/** JSON of `Kept`. No client of Eureka sees it. */
+/** The reserved tag that holds `EurekaMetadata` as JSON. It is hidden from Eureka clients. */
 export const OWN_TAG = 'eureka';
 /** The metadata key that marks a suspect. */
 const SUSPECT_KEY = 'rollcall.suspect';
 const INT_MAX = 2 ** 31 - 1;
-/** Where a client says nothing of its lease. */
+/** The lease duration for a client that does not specify one. */
 const DURATION_SECONDS = 90;
 const RENEWAL_SECONDS = 30;
 
@@ -44,7 +44,10 @@ const STATE: Readonly<Record<string, InstanceState>> = {
   OUT_OF_SERVICE: 'DRAINING',
 };
 
-/** The status of an element of `effectiveInstances`: UP only if it receives traffic. */
+/**
+ * Returns the Eureka status of an instance returned by `effectiveInstances`. It is UP only if the
+ * instance receives traffic.
+ */
 export function statusOf(instance: Pick<Instance, 'state' | 'weight'>): Status {
   const status = STATUS[instance.state];
   return status === 'UP' && !receivesTraffic(instance) ? 'OUT_OF_SERVICE' : status;
@@ -58,7 +61,7 @@ export function stateOf(status: string): InstanceState {
   return state;
 }
 
-/** What a client has said that the roll has no place for. */
+/** Eureka registration fields that have no equivalent in the catalog. */
 interface Kept {
   readonly hostName?: string;
   readonly ipAddr?: string;
@@ -67,7 +70,10 @@ interface Kept {
   readonly healthCheckUrl?: string;
   readonly durationInSecs?: number;
   readonly renewalIntervalInSecs?: number;
-  /** When it changed last, by its own clock: milliseconds since 1970. */
+  /**
+   * Eureka's `lastDirtyTimestamp`: when the instance last changed, in Unix milliseconds by the
+   * client's clock.
+   */
   readonly dirtyAt?: number;
 }
 
@@ -91,7 +97,10 @@ function toInteger(value: number, max = Number.MAX_SAFE_INTEGER): number {
   return Math.min(Math.max(Math.ceil(value), 0), max);
 }
 
-/** As both formats have it. A text for whatever is no list of names. */
+/**
+ * An instance in Eureka's terms, shared by the JSON and XML encoders. Fields are scalars, except
+ * for the maps of named values.
+ */
 export interface Described {
   readonly app: string;
   readonly service: string;
@@ -148,12 +157,12 @@ export function describe(instance: Instance): Described {
   };
 }
 
-/** Whether a client has changed since the registration that stands on the roll. */
+/** Returns whether the client's data has changed since the registration that is in the catalog. */
 export function isOutdated(instance: Instance, dirtyAt: number): boolean {
   return dirtyAt > (keptIn(instance).dirtyAt ?? Number.POSITIVE_INFINITY);
 }
 
-/** A registration as the roll takes it. `app`: from the path. */
+/** Converts a Eureka registration body to a catalog registration. `app` comes from the URL path. */
 export function registrationIn(app: string, said: Said) {
   const [hostName, ipAddr] = [textOf(said, 'hostName'), textOf(said, 'ipAddr')];
   const id = textOf(said, 'instanceId') || hostName || ipAddr;
@@ -180,19 +189,28 @@ export function registrationIn(app: string, said: Said) {
   };
 }
 
-/** As near as a session comes to it: a client that is refused for that would be on no list at all. */
+/**
+ * Clamps the lease duration to the allowed session timeouts. Rejecting the registration instead
+ * would leave the client unregistered.
+ */
 function ttlMsFor(seconds: number): number {
   const wantedMs = Math.round(seconds * 1_000);
   return Math.min(Math.max(wantedMs, SESSION_TIMEOUT_MS_MIN), SESSION_TIMEOUT_MS_MAX);
 }
 
-/** Some give their own meaning to the word: what is no weight of ours stays a tag. */
+/**
+ * Extracts the weight from the metadata. Some clients use "weight" for other purposes, so a value
+ * that is not a valid weight remains a tag.
+ */
 function weightIn(metadata: Readonly<Record<string, string>>) {
   const { weight = '', ...tags } = metadata;
   return /^\d{1,9}$/.test(weight) ? { weight: Number(weight), tags } : { tags: metadata };
 }
 
-/** Callers on other machines often can't resolve the name that a container gives itself. A full name is there to be used. */
+/**
+ * Chooses the instance's address. Prefers the IP address, because other machines often cannot
+ * resolve a container's own host name, but uses a fully qualified name if there is one.
+ */
 function addressOf(hostName: string, ipAddr: string): string {
   const isCallable = parseIp(ipAddr) !== undefined && !isLoopback(ipAddr);
   return hostName.includes('.') || !isCallable ? hostName || ipAddr : ipAddr;
@@ -211,7 +229,10 @@ function keptFrom(said: Said, places: Pick<Kept, 'hostName' | 'ipAddr'>): Kept {
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== '' && value !== 0));
 }
 
-/** { "$": 8080, "@enabled": "true" } in JSON; in XML the same by `enabled`. Some say the number alone. */
+/**
+ * Parses a port: { "$": 8080, "@enabled": "true" } in JSON, or the `enabled` attribute in XML. Some
+ * clients send only the number.
+ */
 function portIn(said: unknown): { readonly port: number; readonly isOn: boolean } {
   if (typeof said !== 'object' || said === null)
     return { port: Number(said ?? 0), isOn: said != null };
@@ -219,7 +240,10 @@ function portIn(said: unknown): { readonly port: number; readonly isOn: boolean 
   return { port: Number(port ?? 0), isOn: String(isOn) === 'true' };
 }
 
-/** Clients add names of their languages' classes. Eureka knows texts alone. */
+/**
+ * Converts Eureka metadata to tags. Drops "@" keys, in which clients send class names, and nested
+ * objects, since Eureka supports only strings.
+ */
 function tagsIn(metadata: unknown): Record<string, string> {
   if (typeof metadata !== 'object' || metadata === null) return {};
   const problem = reservedNameProblem(Object.keys(metadata));

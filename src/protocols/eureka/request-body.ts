@@ -1,4 +1,7 @@
-/** What a client of Eureka sends, in JSON or in XML: fields of which any may be missing, null, a text or a number. */
+/**
+ * A request body from a Eureka client, parsed from JSON or XML. Any field may be missing, null, a
+ * string or a number.
+ */
 import { SaxesParser } from 'saxes';
 import { invalid } from '../../model/errors.js';
 import { HTTP_BODY_DEPTH_MAX } from '../../model/limits.js';
@@ -12,13 +15,13 @@ export function textOf(said: Said, name: string): string {
   return String(value);
 }
 
-/** 0 where it says none. */
+/** Returns a numeric field, or 0 if it is missing or not a number. */
 export function numberOf(said: Said, name: string): number {
   const value = Number(textOf(said, name));
   return Number.isFinite(value) ? value : 0;
 }
 
-/** The instance that a registration is about. */
+/** Parses a registration body and returns its `instance` object. */
 export function instanceIn(text: string): Said {
   const said = text.trimStart().startsWith('<') ? fromXml(text) : fromJson(text);
   const { instance } = said;
@@ -31,7 +34,7 @@ function fromJson(text: string): Said {
     const said: unknown = JSON.parse(text);
     if (typeof said === 'object' && said !== null) return said as Said;
   } catch {
-    // Said below: what the parser says names characters of the text.
+    // Reported below with a generic message, because the parser's error quotes part of the input.
   }
   throw invalid('the body must be a JSON object, or XML');
 }
@@ -42,7 +45,10 @@ interface Element {
   readonly fields: Record<string, unknown>;
 }
 
-/** As JSON would have said it: attributes by "@name", and the text beside them by "$". */
+/**
+ * Parses XML into the shape of Eureka's JSON: attributes become "@name" fields, and the text next
+ * to them becomes "$".
+ */
 function fromXml(text: string): Said {
   const parser = new SaxesParser();
   const open: Element[] = [{ name: '', text: '', fields: {} }];

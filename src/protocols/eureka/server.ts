@@ -1,4 +1,7 @@
-/** The Eureka door: clients of Eureka register at any member and follow the roll, and stay as they are. */
+/**
+ * The Eureka protocol adapter. Eureka clients can register with any member and poll the catalog
+ * without changes.
+ */
 
 import type { KeptCaller } from '../../api/ttl-registration.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
@@ -19,7 +22,7 @@ import { type Format, instanceText, writeAll, writeOne } from './applications.js
 import { isOutdated, OWN_TAG, registrationIn, stateOf } from './instance.js';
 import { instanceIn } from './request-body.js';
 
-/** Clients that say nothing of a format read XML. */
+/** Chooses the response format. Clients that do not ask for JSON expect XML. */
 function formatFor({ headers }: Pick<Asked, 'headers'>): Format {
   return headers.accept?.includes('json') === true ? 'json' : 'xml';
 }
@@ -28,12 +31,13 @@ function answerIn(format: Format, body: string | Buffer): Answer {
   return { headers: { 'content-type': `application/${format}` }, body };
 }
 
-/** Of every service. */
+/** The service name under which readers of all services are recorded. */
 const ALL = '';
 
 async function applications(asked: Asked, { rolls, service, time }: Backing): Promise<Answer> {
   const whole = await rolls.readAll({ identities: asked.identities });
-  // How often he asks is not to be seen where several clients share an address.
+  // Use a fixed polling interval, because the real one cannot be measured when several clients
+  // share an address.
   service.readers.heard(ALL, EUREKA_HEARS_MS);
   const format = formatFor(asked);
   return answerIn(format, await writeAll(whole, format, time));
@@ -68,7 +72,7 @@ const BELOW_APPS = [
   { verb: 'PUT', path: '/apps/:app/:id/status', answer: setStatus },
 ] as const satisfies readonly GuestRoute[];
 
-/** Both stand in the settings of its clients. */
+/** Eureka clients are configured with either of these base paths. */
 const ROOTS = ['/eureka', '/eureka/v2'];
 
 const STATUS: Partial<Record<ErrorCode, number>> = {
@@ -85,7 +89,10 @@ export const EUREKA: GuestApi = {
   routes: ROOTS.flatMap((root) =>
     BELOW_APPS.map((route) => ({ ...route, path: `${root}${route.path}` })),
   ),
-  /** Name and password of the address that a client was given: the password is the token. */
+  /**
+   * Extracts the token from HTTP Basic credentials in the client's service URL: the password is the
+   * token.
+   */
   tokenOf: ({ headers }) => {
     const [, encoded] = /^basic +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
     if (encoded === undefined) return headers.authorization;
@@ -99,7 +106,10 @@ export function openEurekaDoor(context: DoorContext): Promise<OpenDoor> {
   return openGuestDoor(context, EUREKA);
 }
 
-/** Some clients that are refused at their start never come back, and most give up after five seconds. */
+/**
+ * How long a write may wait before it fails. Some clients never retry if they are rejected at
+ * startup, and most time out after five seconds.
+ */
 const PATIENCE_MS = 4_000;
 
 function callerOf({ identities, address }: Asked): KeptCaller {
@@ -117,7 +127,10 @@ export async function register(asked: Asked, { kept }: Backing): Promise<Answer>
   return { status: 204 };
 }
 
-/** 404, and nothing else, makes a client register again: one of them heeds it only without a body. */
+/**
+ * Handles a heartbeat. Only a 404 makes a client register again, and one client library does so
+ * only if the response has no body.
+ */
 export function renew(asked: Asked, { kept }: Backing): Promise<Answer> {
   return unlessGone(async () => {
     const instance = await kept.renew(placeOf(asked), callerOf(asked));
@@ -133,7 +146,7 @@ export function leave(asked: Asked, { kept }: Backing): Promise<Answer> {
   });
 }
 
-/** The instance says so itself: what an operator has decided stays. */
+/** Sets the state that the instance reports for itself. An operator's override remains in force. */
 export function setStatus(asked: Asked, { kept }: Backing): Promise<Answer> {
   const state = stateOf(asked.query.get('value') ?? 'UP');
   return unlessGone(async () => {

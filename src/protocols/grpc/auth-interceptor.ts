@@ -1,4 +1,4 @@
-/** Who calls: tokens are looked at before a handler sees its call. */
+/** gRPC authentication interceptor. It verifies a call's token before the handler runs. */
 
 import type { Cancel } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
@@ -13,10 +13,13 @@ import { callStatus } from './status.js';
 
 const HEADER = 'authorization';
 const TOKEN = 'token:';
-/** How often it is looked whether the token of a stream was replaced. */
+/** How often a stream's token is checked for rotation. */
 const REPLACED_MS = 1_000;
 
-/** The handler, whose call knows who its token names. Whoever shows one that is worth nothing is not taken for a stranger. */
+/**
+ * Wraps a handler so that its call carries the identity of the token. A call with an invalid token
+ * is rejected rather than treated as anonymous.
+ */
 export function named(handler: AnyHandler, context: GrpcContext): AnyHandler {
   const { bearers, fault, service } = context;
   const { access } = service;
@@ -59,7 +62,10 @@ export function named(handler: AnyHandler, context: GrpcContext): AnyHandler {
 const CROWDED =
   'this member is nearly full, and you have the most connections: use fewer, or try another member';
 
-/** A stream lasts no longer than the token that opened it: its client comes again with a newer one. */
+/**
+ * Closes a stream when the token that opened it expires. The client then reconnects with a newer
+ * token.
+ */
 function endWith(expiresAt: number, call: AnyCall, { ports }: GrpcContext): void {
   let cancel: Cancel;
   const end = (): void => {
@@ -74,14 +80,18 @@ function endWith(expiresAt: number, call: AnyCall, { ports }: GrpcContext): void
   call.once('close', () => cancel());
 }
 
-/** Whoever holds a stream that a leaked token opened must not keep it. */
+/**
+ * Closes a stream when its token is rotated, so that a stream opened with a leaked token does not
+ * stay open.
+ */
 function endWhenReplaced(call: AnyCall, { bearers, pulse, ports, service }: GrpcContext): void {
   const header = call.header(HEADER)!;
   const { access } = service;
   let era: object | undefined;
   let expiresAt = 0;
   const cancel = pulse.add(REPLACED_MS, () => {
-    // There may be hundreds of thousands of streams: their tokens are looked at only when a rule has changed.
+    // There may be hundreds of thousands of streams, so look up their tokens only after an RBAC
+    // rule has changed.
     if (access.era !== era) expiresAt = bearers.replacedAt(header);
     era = access.era;
     if (expiresAt > ports.wallMs()) return;

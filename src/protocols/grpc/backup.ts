@@ -1,6 +1,7 @@
 /**
- * The Backup call: the blocks that the member gives, each when the caller has taken the one before. Bounds how many there
- * are at the same time, and how long one may stand still.
+ * The Backup RPC. It streams the member's backup blocks, each after the client has accepted the
+ * previous one (backpressure). It limits the number of concurrent backups and how long one may
+ * stall.
  */
 import { needProblem } from '../../api/member.js';
 import type * as wire from '../../gen/index.js';
@@ -18,7 +19,7 @@ const NAME = 'Cluster/Backup';
 const RETRY_AFTER_MS = 5_000;
 
 export function backup(context: GrpcContext, call: Call): RollcallError | undefined {
-  // It holds what no list shows to anybody.
+  // Requires admin, because a backup contains data that no listing exposes.
   const problem = needProblem('admin', partyOf(call), context.service);
   if (problem !== undefined) return problem;
   if (context.backups.underWay >= BACKUPS_AT_ONCE_MAX)
@@ -29,7 +30,7 @@ export function backup(context: GrpcContext, call: Call): RollcallError | undefi
   return undefined;
 }
 
-/** Never rejects. */
+/** Streams the backup to the client. Never rejects. */
 async function give(context: GrpcContext, call: Call): Promise<void> {
   const { service, metrics, ports, longCalls, backups, fault } = context;
   const startedMs = ports.nowMs();
@@ -42,7 +43,7 @@ async function give(context: GrpcContext, call: Call): Promise<void> {
   longCalls.add(longCall);
   backups.underWay++;
   try {
-    // The next block is read while one is on its way.
+    // Read the next block while the previous one is being sent.
     let sent: Promise<void> | undefined;
     for await (const block of service.backup()) {
       await sent;
@@ -59,13 +60,17 @@ async function give(context: GrpcContext, call: Call): Promise<void> {
   }
 }
 
-/** Resolves when the connection has it, or the call is over: it ends when nobody takes it for too long. */
+/**
+ * Writes one block. Resolves when the connection has accepted it or the call has closed. Fails the
+ * call if the client reads nothing for too long.
+ */
 function taken({ ports }: GrpcContext, call: Call, message: Buffer): Promise<void> {
   return new Promise((resolve) => {
     const stalled = new RollcallError('TIMEOUT', 'the caller read nothing for too long');
     const cancel = ports.after(BACKUP_STALL_MS, () => {
       call.emit('error', callStatus(stalled));
-      // Its end reaches whoever does not read no more than the rest.
+      // Do not wait for the call to close: a client that is not reading does not receive the error
+      // status either.
       done();
     });
     const done = (): void => {

@@ -1,6 +1,7 @@
 /**
- * The Cluster service. What members answer for themselves may be put to one that the client does not reach: the member that he
- * reaches passes it on, with who he is. Whether he may ask is judged where the answer is given, by the rules that all members have.
+ * Handlers of the Cluster service. A request about one member can be sent to any member, which
+ * forwards it together with the client's identities. The target member authorizes the request,
+ * using the replicated RBAC rules.
  */
 
 import type { Metadata } from '@grpc/grpc-js';
@@ -40,7 +41,10 @@ interface AskedCall extends FromPeer {
 
 type Handler = (call: AskedCall, reply: AnyReply) => void;
 
-/** `name`: under which it is counted, where it is. */
+/**
+ * Creates a handler that authorizes and runs an operation on this member. If `name` is given, the
+ * call is recorded in metrics under that name.
+ */
 function answered({ needs, answer }: Question, context: GrpcContext, name?: string): Handler {
   const { service, ports, fault } = context;
   return (call, reply) => {
@@ -58,9 +62,14 @@ function answered({ needs, answer }: Question, context: GrpcContext, name?: stri
   };
 }
 
-/** The other half of the time is for what lies between the client and this member. */
+/**
+ * The fraction of the client's timeout given to the forwarded request. The rest is left for the
+ * network between the client and this member.
+ */
 const SHARE_OF_TIME = 1 / 2;
-/** Where the caller sets no limit: an examination takes two seconds. */
+/**
+ * The forwarding timeout if the client sets no deadline. A member's diagnostics take two seconds.
+ */
 const TIMEOUT_MS = 2_500;
 
 function askMember({ service, ports, fault }: GrpcContext) {
@@ -83,7 +92,10 @@ function askMember({ service, ports, fault }: GrpcContext) {
   };
 }
 
-/** `answering`: by the names of their methods. */
+/**
+ * Creates the responder for requests forwarded by other members. `localHandlers` is keyed by method
+ * name.
+ */
 function respondWith(
   answering: Readonly<Record<string, Handler>>,
   { fault }: GrpcContext,

@@ -1,6 +1,6 @@
 /**
- * What the parts of this door share: the service, the count of what runs, and the calls that must be
- * told to move when the member leaves.
+ * State shared by the parts of the gRPC adapter: the member's service, counters of work in
+ * progress, and the long-running calls that must be redirected when the member shuts down.
  */
 
 import { Rolls } from '../../api/cache/catalog-cache.js';
@@ -18,7 +18,7 @@ import { InstanceBytes } from './instance-bytes.js';
 import { SnapshotQueue } from './snapshot-queue.js';
 import { AnonymousCallers } from './unary-calls.js';
 
-/** A call without an end of its own. */
+/** A long-running call, such as a stream, that does not finish by itself. */
 export interface LongCall {
   fail(error: RollcallError): void;
 }
@@ -34,19 +34,19 @@ export interface GrpcContext {
   readonly longCalls: Set<LongCall>;
   readonly holds: Holds;
   readonly kept: KeptRegistrations;
-  /** Instances that wait for slow readers, of all subscriptions of this member together. */
+  /** The number of instances buffered for slow clients, across all subscriptions on this member. */
   readonly waiting: { total: number };
   readonly backups: { underWay: number };
   readonly snapshots: SnapshotQueue;
   readonly instances: InstanceBytes;
-  /** The services whose subscribers get effective instances. */
+  /** The cache of services whose subscribers receive effective instances. */
   readonly rolls: Rolls;
   readonly pulse: Pulse;
   readonly bearers: Bearers;
   readonly examiner?: DoorContext['examiner'];
 }
 
-/** Of one life of the member. */
+/** Creates the context, which lasts for one boot of the member. */
 export function createContext(
   given: Pick<GrpcContext, 'service' | 'metrics' | 'ports' | 'tls'> &
     Pick<DoorContext, 'logger' | 'ownerHash' | 'examiner'>,

@@ -1,8 +1,8 @@
 /**
- * The messages for one subscriber of a service whose effective instances differ from the registered
- * ones. Routing needs the whole service, so they come from the copy that all its subscribers share
- * (`Rolls`). The subscriber's own watch supplies only bookmarks and `live`. Nothing is queued: a
- * slow subscriber gets the difference between the view that it has and the latest one.
+ * Produces the messages for one subscriber of a service whose effective instances differ from the
+ * registered ones. Routing needs the whole service, so the messages come from the cache shared by
+ * all its subscribers (`Rolls`). The subscriber's own watch supplies only bookmarks and `live`.
+ * Nothing is queued: a slow subscriber gets the difference between its view and the latest one.
  */
 import type { Followed } from '../../api/cache/materializer.js';
 import type { RollSet } from '../../catalog/catalog-reader.js';
@@ -22,10 +22,13 @@ import {
 } from './subscribe-encoder.js';
 
 export interface FeedStart {
-  /** The flags of the first snapshot. */
+  /** Whether the first snapshot is flagged as a resync. */
   readonly resync: boolean;
   readonly isForeign: boolean;
-  /** The subscriber has the registered instances of this revision, and needs no snapshot of it. */
+  /**
+   * Set if the subscriber already has the registered instances at this revision, and so needs no
+   * snapshot of it.
+   */
   readonly registeredAt?: number;
 }
 
@@ -34,7 +37,7 @@ export class EffectiveFeed {
   #service: Followed<RollSet> | undefined;
   /** Set until the first view is sent, and again after the view was dropped. */
   #start: FeedStart | undefined;
-  /** What the subscriber has once `#messages` is exhausted. */
+  /** The view that the subscriber will have once `#messages` is exhausted. */
   #view: EffectiveView | undefined;
   #messages: Iterator<Buffer> | undefined;
   #isInSnapshot = false;
@@ -49,7 +52,7 @@ export class EffectiveFeed {
     this.#start = start;
   }
 
-  /** Resolves when the shared copy has been read. Until then there are no messages. */
+  /** Resolves when the shared cache entry has loaded. No messages are produced until then. */
   async open(service: Followed<RollSet>): Promise<void> {
     this.#service = service;
     await service.known();
@@ -66,7 +69,10 @@ export class EffectiveFeed {
     return view && view.changed !== this.#service!.show().changed ? view : undefined;
   }
 
-  /** Drops an outdated view in favour of a marked snapshot. Returns false if it cannot. */
+  /**
+   * Drops an outdated view, so that the subscriber gets a resync snapshot instead. Returns false if
+   * it cannot.
+   */
   giveUp(): boolean {
     if (this.#isInSnapshot || this.outdated === undefined) return false;
     this.#view = undefined;
@@ -75,7 +81,10 @@ export class EffectiveFeed {
     return true;
   }
 
-  /** Takes a delivery of the subscriber's own watch, and returns what must be sent at once. */
+  /**
+   * Handles a delivery from the subscriber's own watch, and returns the messages to send
+   * immediately.
+   */
   take(delivery: Delivery): readonly Buffer[] {
     if (delivery.type === 'bookmark') this.#isBookmarkDue = true;
     if (delivery.type === 'live') this.#live = delivery.revision;
@@ -85,7 +94,10 @@ export class EffectiveFeed {
     return [subscribeBytes({ stale: { ageMs: wholeMs(delivery.ageMs) } })];
   }
 
-  /** Throws a RollcallError if the shared copy has been closed. */
+  /**
+   * Returns the next message, if any. Throws a RollcallError if the shared cache entry has been
+   * closed.
+   */
   next(): Buffer | undefined {
     if (!this.#isKnown) return undefined;
     for (;;) {
@@ -123,7 +135,10 @@ export class EffectiveFeed {
     yield subscribeBytes({ settings });
   }
 
-  /** The subscriber has every change up to the revision of the shared copy. */
+  /**
+   * Returns a pending `live` or bookmark message. Called once the subscriber has every change up to
+   * the cache's revision.
+   */
   #progress({ revision }: RollSet): Buffer | undefined {
     if (this.#live !== undefined && this.#live <= revision) {
       this.#live = undefined;

@@ -1,6 +1,7 @@
 /**
- * Tells every caller which history answers, and refuses what was meant for another one: a revision of there
- * says nothing here, whatever its number. What a call pays for this is a header that HTTP/2 keeps.
+ * Reports the cluster epoch to every client, and rejects requests meant for another epoch, because
+ * revisions are not comparable across epochs. The only cost per call is one header, which HTTP/2
+ * header compression caches.
  */
 
 import { type History, historyToken } from '../../model/cluster-epoch.js';
@@ -14,8 +15,9 @@ export class ToldHistory {
   readonly #token: string;
   readonly #headers: Readonly<Record<string, string>>;
   /**
-   * The field `cluster_epoch`, which has one number in all streamed responses: in front of the first one it becomes a
-   * part of it, since protobuf joins messages that stand one behind the other.
+   * The encoded `cluster_epoch` field, which has the same field number in all streamed responses.
+   * Prepended to the first response, it becomes part of it, because protobuf merges concatenated
+   * messages.
    */
   readonly preface: Buffer;
 
@@ -25,7 +27,10 @@ export class ToldHistory {
     this.preface = codec('StreamResponse').encode({ clusterEpoch: this.#token });
   }
 
-  /** The handler, whose answers and errors name the history. Unary calls meant for another one do not reach it. */
+  /**
+   * Wraps a handler so that its responses and errors carry the cluster epoch. Unary calls meant for
+   * another epoch are rejected before they reach it.
+   */
   told(handler: AnyHandler): AnyHandler {
     return (call, reply) => {
       if (reply === undefined) {
@@ -42,22 +47,28 @@ export class ToldHistory {
     };
   }
 
-  /** Why a call that was meant for another history is not answered by this one. */
+  /** Returns a WRONG_CLUSTER error if the call was meant for another cluster epoch. */
   problem(call: Pick<AnyCall, 'header'>): RollcallError | undefined {
     const meant = call.header(HISTORY_HEADER);
-    // Callers that know of none yet may send the header all the same.
+    // A client that does not know the epoch yet may send an empty header.
     if (meant === undefined || meant === '' || meant === this.#token) return undefined;
     const text = `this cluster was replaced or restored (history ${this.#token}, expected ${meant}): start again`;
     return new RollcallError('WRONG_CLUSTER', text);
   }
 
-  /** A watch that is to go on from a revision of another history is shown what there is here. */
+  /**
+   * Makes a watch that resumes from a revision of another cluster epoch start with a snapshot
+   * instead.
+   */
   beginOf(call: Pick<AnyCall, 'header'>, watch: WatchStart): WatchStart {
     const isForeign = typeof watch.start === 'number' && this.problem(call) !== undefined;
     return isForeign ? { ...watch, start: 'foreign' } : watch;
   }
 
-  /** Beside the error: headers of their own would keep callers' retry policies from trying again. */
+  /**
+   * Adds the epoch to the error's trailers. Sending separate headers would prevent gRPC retry
+   * policies from retrying the call.
+   */
   #addTo({ metadata }: CallStatus): void {
     metadata.set(HISTORY_HEADER, this.#token);
   }

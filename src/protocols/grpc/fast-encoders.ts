@@ -1,6 +1,7 @@
 /**
- * The messages that make up nearly all traffic, written by hand: stats, nodes, events, and the answers
- * to single reads and changes. A test holds each to what the general encoder writes.
+ * Hand-written protobuf encoders for the messages that make up nearly all traffic: stats, nodes,
+ * events, and responses to single reads and writes. A test checks each one against the generic
+ * encoder.
  */
 
 import { type Answered, answerOf, outcomeOf } from '../../api/operation.js';
@@ -78,7 +79,10 @@ export function writeGetResponse(
   writer.uint(tags.GET_RESPONSE_REVISION, revision);
 }
 
-/** A WatchResponse with the events of one revision, or with a part of them that is not the last. */
+/**
+ * Writes a WatchResponse with the events of one revision. `more` is set if further events of that
+ * revision follow.
+ */
 export function writeWatchEvents(writer: MessageWriter, batch: EventBatch, more = false): void {
   const start = writer.begin(tags.WATCH_RESPONSE_EVENTS);
   writer.uint(tags.EVENTS_REVISION, batch.revision);
@@ -108,7 +112,7 @@ function writeOverride(writer: MessageWriter, field: number, override: Override)
 
 const scratch = new MessageWriter();
 
-/** One message on its own. */
+/** Encodes a single message into its own buffer. */
 export function messageBytes<Args extends unknown[]>(
   write: (writer: MessageWriter, ...args: Args) => void,
   ...args: Args
@@ -117,7 +121,7 @@ export function messageBytes<Args extends unknown[]>(
   return scratch.take();
 }
 
-/** The operations on nodes, of which the frequent ones answer with bytes. */
+/** The tree operations, with the frequent ones returning pre-encoded responses. */
 export const HOT_TREE = {
   ...TREE,
   Create: {
@@ -142,17 +146,21 @@ export const HOT_TREE = {
   },
 };
 
-/** Well below the 4 MiB that gRPC receivers take by default, with room for one item of any size. */
+/**
+ * The frame size threshold. It is well below gRPC's default 4 MiB receive limit, leaving space for
+ * one more item of any size.
+ */
 const FRAME_BYTES = 512 * 1024;
 
 /**
- * Puts StreamResponses together in one buffer, item by item. An event's bytes are shared by everyone who watches; only the
- * few bytes in front (lengths and the watch's id) differ. Gives several frames when one would grow past what receivers take.
+ * Batches stream items into StreamResponse frames in one buffer. An event is encoded once for all
+ * watchers; only its prefix (lengths and the watch ID) differs. Starts a new frame before one would
+ * exceed the receiver's size limit.
  */
 export class StreamFrames {
   readonly #writer = new MessageWriter();
   #frames: Buffer[] = [];
-  /** Where the answer begins that is being written, with what it stands in. */
+  /** Start offsets of the response being written and of its enclosing messages. */
   #item = 0;
   #response = 0;
   #result = 0;
@@ -162,7 +170,7 @@ export class StreamFrames {
     this.#cut();
   }
 
-  /** An encoded WatchResponse of one watch. */
+  /** Adds an already encoded WatchResponse for the watch with this ID. */
   addWatch(id: number, response: Buffer): void {
     const writer = this.#writer;
     const item = writer.begin(tags.STREAM_RESPONSE_ITEMS);
@@ -198,7 +206,7 @@ export class StreamFrames {
     this.#end();
   }
 
-  /** What was added since the last time, in order; usually one frame. */
+  /** Returns and clears the frames added since the last call, in order. There is usually one. */
   take(): readonly Buffer[] {
     if (this.#writer.length > 0) this.#frames.push(this.#writer.take());
     const frames = this.#frames;

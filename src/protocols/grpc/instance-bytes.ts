@@ -1,8 +1,7 @@
 /**
- * Instances as they are on the roll, encoded: subscribers that begin at the same time are shown the same
- * ones, and decoding and encoding each of them again is most of what a snapshot costs. What was not used for
- * longest goes when the bound is reached. Invariant: an instance is known again only by everything that can
- * change it.
+ * LRU cache of encoded instances. Subscribers that start at the same time receive the same
+ * instances, and decoding and re-encoding them is most of the cost of a snapshot. Invariant: a
+ * cache hit requires every field that can change the instance to match.
  */
 import { decodeInstance } from '../../codec/instance.js';
 import { INSTANCE_BYTES_KEPT_MAX } from '../../model/limits.js';
@@ -15,15 +14,18 @@ interface Kept {
   readonly bytes: Buffer;
 }
 
-/** Of a node that holds no instance. */
+/** Sentinel for a node that does not contain an instance. */
 const NONE = Buffer.alloc(0);
 
 export class InstanceBytes {
-  /** Those used last are at the end. */
+  /** The entries in LRU order, with the most recently used last. */
   readonly #byPath = new Map<string, Kept>();
   #bytes = 0;
 
-  /** Undefined when the node holds none: somebody wrote there by hand. */
+  /**
+   * Returns the encoded instance, or undefined if the node does not contain one because it was
+   * written by hand.
+   */
   of(node: TreeNode): Buffer | undefined {
     const kept = this.#byPath.get(node.path);
     const isKnown = kept !== undefined && isSame(kept.node, node);
@@ -50,7 +52,7 @@ export class InstanceBytes {
   }
 }
 
-/** What is kept besides, about. */
+/** Approximate memory overhead of one cache entry. */
 const KEPT_BYTES = 400;
 
 function costOf(path: string, bytes: Buffer): number {

@@ -1,11 +1,14 @@
-/** Who calls: the address behind a connection and what it has proven are its identities for access lists. */
+/**
+ * Derives the principal of a gRPC call. Its identities for access control are the connection's
+ * source address and its authenticated credentials.
+ */
 import type { Party } from '../../api/member-fanout.js';
 import { hostOf, plainAddress } from '../../lib/net/address.js';
 import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
 
 interface Connected {
   getPeer(): string;
-  /** Beside its address: "cert:web". */
+  /** The authenticated identities other than the address, such as "cert:web". */
   readonly proven: readonly string[];
 }
 
@@ -13,7 +16,10 @@ export interface FromPeer extends Connected {
   header(name: string): string | undefined;
 }
 
-/** Who asks, and in which namespace. `guarded.ts` has looked at its name. */
+/**
+ * Returns the client's identities and namespace. `auth-interceptor.ts` has already validated the
+ * namespace name.
+ */
 export function partyOf(call: FromPeer): Party {
   return { identities: identitiesOf(call), namespace: call.header(NAMESPACE_HEADER) ?? '' };
 }

@@ -1,6 +1,6 @@
 /**
- * What the handlers of this door are given and give. One that throws ends its call and nothing else; a request that is no message
- * does not reach it.
+ * Handler types and the recovery interceptor of the gRPC adapter. A handler that throws fails only
+ * its own call, and a request that cannot be decoded never reaches a handler.
  */
 
 import type { Fault } from '../../api/fault-isolation.js';
@@ -25,7 +25,7 @@ export type AnyCall = Pick<
   | ('known' | 'proven' | 'prove' | 'wait' | 'proceed' | 'once' | 'emit' | 'prependListener')
 >;
 export type AnyReply = (status: CallStatus | null, answer?: unknown) => void;
-/** Of a unary call when it is given a reply, else of a stream. */
+/** A gRPC handler. It receives `reply` for a unary call, and no `reply` for a streaming call. */
 export type AnyHandler = (call: AnyCall, reply?: AnyReply) => unknown;
 
 export function refuse(error: RollcallError, call: AnyCall, reply?: AnyReply): void {
@@ -33,7 +33,7 @@ export function refuse(error: RollcallError, call: AnyCall, reply?: AnyReply): v
   else reply(callStatus(error));
 }
 
-/** The handler, which may throw. */
+/** Wraps a handler so that an exception fails its call with an internal error. */
 export function contained(handler: AnyHandler, fault: Fault): AnyHandler {
   return (call, reply) => {
     try {
@@ -45,8 +45,9 @@ export function contained(handler: AnyHandler, fault: Fault): AnyHandler {
 }
 
 /**
- * A request that is no valid protobuf. That is the caller's fault and no internal error: the decoder gives this instead of
- * throwing, and handlers never see it, but those that read a stream of requests.
+ * Stands in for a request that is not valid protobuf. This is a client error, not an internal one,
+ * so the decoder returns it instead of throwing. Only handlers that read a stream of requests ever
+ * see it.
  */
 export class Malformed {
   readonly error: RollcallError;
@@ -59,7 +60,10 @@ export class Malformed {
 
 type Definition = Readonly<Record<string, Method<never, never>>>;
 
-/** The handler, whose calls have a valid request. Others are counted under `name`. */
+/**
+ * Wraps a handler so that it receives only valid requests. Malformed ones are rejected and counted
+ * in metrics under `name`.
+ */
 export function wellFormed(
   handler: AnyHandler,
   { name, metrics }: { readonly name: string; readonly metrics: Pick<DoorMetrics, 'request'> },
@@ -72,7 +76,10 @@ export function wellFormed(
   };
 }
 
-/** The same service with decoders that never throw: they give the message or `Malformed`. */
+/**
+ * Returns a copy of the service definition whose decoders never throw: they return the message or a
+ * `MalformedRequest`.
+ */
 export function tolerant<Service extends object>(service: Service): Service {
   const methods = Object.entries(service as Definition).map(([name, method]) => [
     name,

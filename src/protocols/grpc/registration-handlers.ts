@@ -1,6 +1,7 @@
 /**
- * Catalog.RegisterStream and Catalog.SetState: a call, and what its caller says of the instance that it holds. Catalog.RegisterTtl and Catalog.DeregisterTtl:
- * calls that say again and again that a server lives, each to any member.
+ * Handlers for registration RPCs. Catalog.RegisterStream and Catalog.SetState manage a registration
+ * that is bound to a stream. Catalog.RegisterTtl and Catalog.DeregisterTtl manage a TTL
+ * registration, which the client renews with heartbeats to any member.
  */
 
 import { drainWaitMs } from '../../api/catalog.js';

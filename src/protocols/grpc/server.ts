@@ -1,8 +1,8 @@
 /**
- * The gRPC door: one server with the public API, health and reflection. Owns its bounds (message sizes,
- * streams and memory a connection, keepalive) and its end: streams are told to move before the
- * connections are closed. Connections that it is not to serve are turned away with an answer to their first call that says
- * why and when to try again.
+ * The gRPC server, with the public API, the health service and reflection. It sets the limits
+ * (message size, streams and memory per connection, keepalive) and handles graceful shutdown:
+ * streams are told to reconnect elsewhere before connections close. A rejected connection gets an
+ * error on its first call, with the reason and when to retry.
  */
 import { constants, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -26,17 +26,26 @@ import { callStatus, moving } from './status.js';
 import { trailersOf } from './wire/call.js';
 import { WireServer } from './wire/connection.js';
 
-/** A connection is asked for a sign of life this often, and dropped without one. */
+/**
+ * HTTP/2 keepalive settings: each connection is pinged every `everyMs`, and closed if it does not
+ * respond within `timeoutMs`.
+ */
 export interface Keepalive {
   readonly everyMs: number;
   readonly timeoutMs: number;
 }
 
-/** Room for the message around the largest body. */
+/** Allowance for the message envelope around the largest request body. */
 const REQUEST_SLACK_BYTES = 64 * 1024;
-/** One stream carries a whole client; this leaves room for callers that open a call for each watch. */
+/**
+ * Maximum concurrent streams per connection. The SDK needs only one; the rest is for clients that
+ * open a call for each watch.
+ */
 const STREAMS_PER_CONNECTION_MAX = 10_000;
-/** Megabytes of HTTP/2 state a connection may take: several of the largest requests at once. */
+/**
+ * Maximum HTTP/2 session memory per connection, in megabytes: enough for several of the largest
+ * requests at once.
+ */
 const SESSION_MEMORY_MB = 64;
 const KEEPALIVE: Keepalive = { everyMs: 10_000, timeoutMs: 5_000 };
 
@@ -85,10 +94,12 @@ function addServices(server: WireServer, context: GrpcContext): void {
     server.add(tolerant(reflection), { ServerReflectionInfo: reflect });
 }
 
-/** For the refused: time to ask, and to read the answer. */
+/**
+ * How long a rejected connection stays open, so that the client can send a call and read the error.
+ */
 const REFUSAL_MS = 1_000;
 
-/** Rejects with the code of the system when it cannot listen. */
+/** Starts the client listener. Rejects with the system error if it cannot listen. */
 function letIn(server: WireServer, context: DoorContext): Promise<Listening> {
   const refusal = new Refusal();
   return listenForClients(context, {
@@ -101,7 +112,7 @@ function letIn(server: WireServer, context: DoorContext): Promise<Listening> {
   });
 }
 
-/** Answers every call of refused connections, and ends them. */
+/** Responds to calls on rejected connections with the error, then closes the connections. */
 class Refusal {
   #count = 0;
 
@@ -139,14 +150,17 @@ function answer(stream: ServerHttp2Stream, problem: RollcallError): void {
 const POLL_MS = 250;
 
 interface Health {
-  /** NOT_SERVING from now on. */
+  /** Reports NOT_SERVING from now on. */
   leave(): void;
   stop(): void;
 }
 
-/** The standard health service. Whatever asks it goes elsewhere while no leader with a quorum stands behind this member. */
+/**
+ * Adds the standard gRPC health service. It reports NOT_SERVING while this member has no leader
+ * with a quorum, so that health-checking clients go elsewhere.
+ */
 function addHealth(server: WireServer, service: Service, time: Time): Health {
-  // The first stands for the member as a whole.
+  // The empty name is the health of the member as a whole.
   const names = ['', ...Object.keys(services).map((name) => `rollcall.v1.${name}`)];
   const implementation = new HealthImplementation();
   let isLeaving = false;
@@ -170,7 +184,10 @@ function addHealth(server: WireServer, service: Service, time: Time): Health {
   };
 }
 
-/** As much of grpc-js' server as the implementation knows. */
+/**
+ * Adapts the server to the subset of grpc-js's `Server` interface that the health implementation
+ * uses.
+ */
 function registryOf(server: WireServer): Server {
   const addService = (definition: ServiceDefinition, handlers: object): void => {
     const methods = Object.values(definition).map((method) => [method.originalName, method]);

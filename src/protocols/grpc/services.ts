@@ -1,6 +1,6 @@
 /**
- * The services of the public API and what answers each of their methods, for whatever carries the calls:
- * sockets in production, virtual time in the simulator.
+ * Binds the services of the public API to their handlers, independently of the transport: sockets
+ * in production, virtual time in the simulator.
  */
 import { ACCESS } from '../../api/access.js';
 import { CATALOG } from '../../api/catalog.js';
@@ -29,7 +29,7 @@ import { unaryHandlers } from './unary-calls.js';
 import { watch } from './watch-encoder.js';
 
 export interface Handled {
-  /** By the name of each method, with decoders that never throw. */
+  /** The method definitions by name, with decoders that never throw. */
   readonly definition: object;
   readonly handlers: object;
 }
@@ -66,10 +66,15 @@ export function handled(context: GrpcContext): readonly Handled[] {
   ];
 }
 
-/** A call that goes on by itself from here, or why it does not begin. */
+/**
+ * Starts a streaming call, which then runs on its own. Returns an error if the call cannot start.
+ */
 type Begin<Call> = (context: GrpcContext, call: Call) => RollcallError | undefined;
 
-/** Whoever has no role holds no stream: it could do nothing for him. */
+/**
+ * Creates a handler for a streaming call. A client without any role is rejected, since it could do
+ * nothing with the stream.
+ */
 function streaming<Call>(context: GrpcContext, begin: Begin<Call>) {
   return (call: Call & AnyCall): void => {
     if (call.isOver) return;

@@ -1,18 +1,19 @@
 /**
- * Whose turn it is to be shown a snapshot of a service. Thousands of subscribers begin at once when a member
- * comes or goes; each snapshot is thousands of instances held for one reader, so only a few are under way
- * and the others wait for their turn. A reader that does not take its own holds up nobody for long.
+ * Concurrency limiter for service snapshots. Thousands of subscribers start at once when a member
+ * joins or leaves, and each snapshot holds thousands of instances in memory for one client. So only
+ * a few are in progress at a time and the rest wait in a queue. A client that does not read its
+ * snapshot loses its slot after a timeout.
  */
 
 import type { Cancel } from '../../lib/environment.js';
 import { SNAPSHOTS_AT_ONCE_MAX } from '../../model/limits.js';
 import type { Ports } from '../environment.js';
 
-/** A slow reader has its turn for so long. */
+/** How long a slow client may hold a snapshot slot. */
 const TURN_MS = 1_000;
 
 export class SnapshotQueue {
-  /** What begins each, in the order of asking. */
+  /** The start callbacks of waiting subscribers, in FIFO order. */
   readonly #waiting = new Map<object, () => void>();
   readonly #underWay = new Map<object, Cancel>();
   readonly #ports: Ports;
@@ -22,14 +23,17 @@ export class SnapshotQueue {
     this.#ports = ports;
   }
 
-  /** `begin` is called in a later turn of the event loop, unless `leave` comes before that. */
+  /**
+   * Queues a subscriber. `start` is called in a later event-loop iteration, unless `release` is
+   * called first.
+   */
   enter(who: object, begin: () => void): void {
     if (this.#underWay.has(who)) this.#end(who);
     this.#waiting.set(who, begin);
     this.#soon();
   }
 
-  /** It was shown its snapshot, or wants none any more. */
+  /** Releases a subscriber that has received its snapshot or no longer needs one. */
   leave(who: object): void {
     this.#waiting.delete(who);
     this.#end(who);

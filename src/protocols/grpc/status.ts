@@ -1,13 +1,16 @@
 /**
- * Every error as a gRPC status, with an ErrorDetail in a trailer that says the rest. Total: a new error
- * code does not compile without its status.
+ * Converts errors to a gRPC status, with an ErrorDetail trailer for the remaining information. The
+ * mapping is exhaustive: a new error code does not compile without a status.
  */
 import { Metadata, status } from '@grpc/grpc-js';
 import { type ErrorCode, RollcallError } from '../../model/errors.js';
 import { codec, ERROR_TRAILER } from '../../rpc/definitions.js';
 import { errorDetail, plainText } from '../../rpc/failure.js';
 
-/** Status texts and trailers are headers, which are bounded; a path alone can be 4 KiB. */
+/**
+ * Maximum length of a status message. It is sent as a header, whose size is limited, and a path
+ * alone can be 4 KiB.
+ */
 const TEXT_CHARACTERS_MAX = 1024;
 
 export const STATUS_OF: Readonly<Record<ErrorCode, status>> = {
@@ -72,8 +75,8 @@ export function callStatus(error: RollcallError, position = 0): CallStatus {
 }
 
 /**
- * Bounded and without lone surrogates: the text of a status is percent-encoded, by a function that throws on
- * them.
+ * Truncates the text and replaces lone surrogates. A status message is percent-encoded by a
+ * function that throws on them.
  */
 function headerText(text: string): string {
   return text.slice(0, TEXT_CHARACTERS_MAX).replace(/\p{Surrogate}/gu, '�');

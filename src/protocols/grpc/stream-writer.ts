@@ -1,7 +1,7 @@
 /**
- * The sending side of one streaming call: begins the first message with what each stream begins with, counts
- * the bytes that the kernel has not taken yet, tells when there is room again, and ends the call once, with a
- * status.
+ * The sending side of a streaming call, with backpressure. It prepends the stream's preface to the
+ * first message, counts the bytes that the kernel has not accepted yet, signals when the buffer has
+ * drained, and ends the call exactly once with a status.
  */
 import { attachContained, type CallSink } from '../../api/fault-isolation.js';
 import type { RollcallError } from '../../model/errors.js';
@@ -25,14 +25,14 @@ export class Outlet {
   readonly #call: WritableCall;
   readonly #onDrained: () => void;
   readonly #room: UnsentRoom;
-  /** Fields of the first message. */
+  /** Encoded fields to prepend to the first message. */
   #preface: Buffer | undefined;
   #unsent = 0;
-  /** Somebody was told that it is full and waits. */
+  /** Whether a producer has seen the buffer full and is waiting for `onDrained`. */
   #isFull = false;
   #isEnded = false;
   #isClosed = false;
-  /** Counts what the peer has taken: tells a slow reader from one that does not read. */
+  /** Counts completed writes, to distinguish a slow client from one that is not reading at all. */
   taken = 0;
 
   constructor(call: WritableCall, onDrained: () => void, preface?: Buffer) {
@@ -57,7 +57,10 @@ export class Outlet {
     return this.#unsent;
   }
 
-  /** Past the bound when it or its connection is full. */
+  /**
+   * Returns the unsent bytes, or a value above the limit if the connection's send budget is
+   * exhausted.
+   */
   heldBytes(): number {
     const own = this.unsentBytes();
     if (this.#isClosed || !this.#room.isFull) return own;
@@ -65,7 +68,10 @@ export class Outlet {
     return Math.max(own, ATTACHMENT_UNSENT_BYTES_MAX + 1);
   }
 
-  /** False: the next word is `onDrained`. */
+  /**
+   * Returns whether more can be written. If not, `onDrained` is called once there is capacity
+   * again.
+   */
   hasRoom(): boolean {
     return this.heldBytes() <= ATTACHMENT_UNSENT_BYTES_MAX;
   }
@@ -91,7 +97,10 @@ export class Outlet {
     this.#onDrained();
   }
 
-  /** Nothing of it is under way any more. */
+  /**
+   * Returns this stream's unsent bytes to the connection's send budget, since they will never be
+   * sent.
+   */
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -100,7 +109,10 @@ export class Outlet {
   }
 }
 
-/** A call that is told what its own attachment delivers, until either side ends it. */
+/**
+ * Base class for a streaming call that forwards the deliveries of its own attachment until either
+ * side closes it.
+ */
 export abstract class AttachedCall implements CallSink, LongCall {
   protected readonly context: GrpcContext;
   protected readonly outlet: Outlet;
@@ -124,7 +136,10 @@ export abstract class AttachedCall implements CallSink, LongCall {
     return this.outlet.heldBytes();
   }
 
-  /** The attachment is closed in a later turn: a sink must not call back. */
+  /**
+   * Fails the call. The attachment is closed in a later event-loop iteration, because a sink must
+   * not call back into it.
+   */
   fail(error: RollcallError): void {
     this.outlet.fail(error);
     this.context.ports.defer(() => this.close('local'));
@@ -134,7 +149,7 @@ export abstract class AttachedCall implements CallSink, LongCall {
     this.attachment.drained();
   }
 
-  /** False: it was closed before. */
+  /** Closes the attachment. Returns false if it was already closed. */
   protected close(reason: 'peerClosed' | 'local'): boolean {
     if (!this.context.longCalls.delete(this)) return false;
     this.attachment.close(reason);

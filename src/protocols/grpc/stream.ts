@@ -1,7 +1,8 @@
 /**
- * One session stream: batches of operations in, one message of items out per turn. Order is the
- * attachment's; here are only the open ids, what is needed to answer them, and the bounds. An operation
- * that makes no sense is answered with an error; only a frame that is no message ends the stream.
+ * A session stream. It receives batches of operations and sends one message of items per event-loop
+ * iteration. The attachment guarantees ordering; this class tracks only pending IDs, the state
+ * needed to respond, and limits. An invalid operation gets an error response; only a malformed
+ * frame closes the stream.
  */
 import { CATALOG, filterFrom, OF_REGISTRATION } from '../../api/catalog.js';
 import {
@@ -41,7 +42,7 @@ import type { ServerCall } from './wire/call.js';
 
 type Call = ServerCall<wire.StreamRequest | Malformed, Buffer>;
 
-/** An operation without an answer yet. */
+/** An operation that is waiting for its response. */
 interface Open extends Remembered {
   readonly startedMs: number;
   readonly request: Request | undefined;
@@ -49,10 +50,10 @@ interface Open extends Remembered {
 
 export class SessionStream extends AttachedCall {
   readonly #caller: Caller;
-  /** Its connection's address. */
+  /** The source address of the stream's connection. */
   readonly #from: string;
   readonly #open = new Map<number, Open>();
-  /** Of watches that show some instances only. */
+  /** The instance filters of filtered watches, by watch ID. */
   readonly #sieves = new Map<number, RollSieve>();
   readonly #frames = new StreamFrames();
   readonly #acks = new AckBound();
@@ -64,11 +65,13 @@ export class SessionStream extends AttachedCall {
     const from = addressOf(call);
     this.#from = from;
     this.#caller = {
-      // Asked for by few: most sessions have a name, and register nothing.
+      // Computed lazily because it is rarely needed: most sessions have a name and register
+      // nothing.
       get address() {
         return placeOf(from, context.service);
       },
-      // The client's to say: the same request sent again must be the same bytes.
+      // The client supplies the registration time, because a retried request must encode to the
+      // same bytes.
       registeredAt: 0,
     };
     call.on('data', (frame: wire.StreamRequest | Malformed) => this.#take(frame));
@@ -121,7 +124,10 @@ export class SessionStream extends AttachedCall {
     return problem;
   }
 
-  /** A refusal of each operation waits for a client that reads nothing; then it is sent away. */
+  /**
+   * Returns false once the client has sent too many operations without reading any response. Even
+   * rejections take up buffer space, so such a client is disconnected.
+   */
   #isRead({ operations }: wire.StreamRequest): boolean {
     if (this.#takenSeen !== this.outlet.taken || this.outlet.unsentBytes() === 0) {
       this.#takenSeen = this.outlet.taken;
@@ -208,7 +214,10 @@ export class SessionStream extends AttachedCall {
     if (problem !== undefined) this.fail(problem);
   }
 
-  /** It begins behind this answer, maybe in the place of another one. */
+  /**
+   * Records the filter of a watch that starts after this response. It may replace an earlier watch
+   * with the same ID.
+   */
   #noteWatch({ id, type }: Answered | Failure, { operation, kept }: Open): void {
     if (operation !== WATCH || type !== 'outcome') return;
     if (kept === undefined) this.#sieves.delete(id);
@@ -233,8 +242,9 @@ export class SessionStream extends AttachedCall {
 }
 
 /**
- * What the client of a stream may say that it has: results of requests sent here, or applied before it
- * attached. A client that claims more mixes up its sessions, and would lose results that it still needs.
+ * Validates the client's acknowledgements. It may acknowledge only requests sent on this stream or
+ * applied before it attached. A client that acknowledges more has mixed up its sessions, and would
+ * lose results that it still needs.
  */
 export class AckBound {
   /** The highest seq sent or known to be applied. */
@@ -251,7 +261,7 @@ export class AckBound {
     return this.#problem();
   }
 
-  /** Only now it is known what was applied before. */
+  /** Records the last applied seq, which is known only once the session is attached. */
   attached(lastSeq: number): RollcallError | undefined {
     this.#isAttached = true;
     this.sent(lastSeq);
@@ -266,7 +276,9 @@ export class AckBound {
 }
 
 interface Row<Message> {
-  /** `whole`: what the operation came in. */
+  /**
+   * Converts the message to a service request. `envelope` is the StreamOperation that contained it.
+   */
   readonly ask: (
     message: Message,
     frame: Frame,
@@ -274,16 +286,16 @@ interface Row<Message> {
     whole: wire.StreamOperation,
   ) => Asked | RollcallError;
   readonly answer?: AnswerTo<unknown>;
-  /** In which the answer stands. Without one there is nothing to say beyond "done". */
+  /** The response field that carries the result. Without one, the response is just "done". */
   readonly field?: keyof wire.OperationResponse;
 }
 
 interface Streamed extends Row<never> {
-  /** For metrics. */
+  /** The method name used in metrics. */
   readonly name: string;
 }
 
-/** `unwatch` asks for nothing: the stream itself sees to it. */
+/** The operations that become service requests. The stream handles `unwatch` itself. */
 type Name = Exclude<NonNullable<wire.StreamOperation['operation']>, 'unwatch'>;
 
 const OPERATIONS: { readonly [Each in Name]: Row<NonNullable<wire.StreamOperation[Each]>> } = {
@@ -308,7 +320,7 @@ const OPERATIONS: { readonly [Each in Name]: Row<NonNullable<wire.StreamOperatio
   deregister: { ...CATALOG.Deregister, field: 'delete' },
 };
 
-/** Keeps what its events go through. */
+/** Builds a watch request, and attaches the filter that its events must pass. */
 function watch(
   message: wire.WatchRequest,
   frame: Frame,
@@ -339,21 +351,28 @@ export function streamed(name: wire.StreamOperation['operation']): Streamed {
 
 const WATCH = streamed('watch');
 
-/** Of an operation that waits for its answer. */
+/** The state needed to build the response to a pending operation. */
 export interface Remembered {
   readonly operation: Streamed;
   readonly kept: unknown;
-  /** The operation was not valid: its seq is consumed by a skip, its answer is this. */
+  /**
+   * Set if the operation was invalid. A skip command consumes its seq, and this error is its
+   * response.
+   */
   readonly invalid: RollcallError | undefined;
 }
 
 type Item = Outgoing<wire.StreamItem>;
 
-/** Encodes the frequent answers by hand, to the bytes protobuf.js would write, much faster. False: not one of them. */
+/**
+ * Encodes frequent responses by hand, producing the same bytes as protobuf.js much faster. Returns
+ * false for any other response.
+ */
 function addHotAnswer(frames: StreamFrames, delivery: Answered | Failure, kept: unknown): boolean {
   if (delivery.type === 'outcome') {
     const { id, outcome, revision } = delivery;
-    // A server that drains is told more: how long to wait.
+    // The response to a draining instance also includes how long to wait, so it needs the generic
+    // encoder.
     if (outcome.type === 'set' && kept !== undefined) return false;
     if (outcome.type === 'set') frames.addSet(id, outcome, revision);
     else if (outcome.type === 'created') frames.addCreated(id, outcome, revision);
@@ -366,7 +385,7 @@ function addHotAnswer(frames: StreamFrames, delivery: Answered | Failure, kept: 
   return true;
 }
 
-/** Gives the code for the metrics. */
+/** Adds the response to an operation, and returns its result code for metrics. */
 function addAnswer(
   frames: StreamFrames,
   delivery: Answered | Failure,

@@ -1,7 +1,7 @@
 /**
- * What one subscriber of a service is told of snapshots and changes, as messages. Without a filter everybody is
- * told the same, so those bytes are encoded once a batch. What is long is encoded piece by piece, as the reader
- * takes it.
+ * Encodes the snapshots and changes of a service as messages for one subscriber. All unfiltered
+ * subscribers receive the same bytes, which are encoded once per batch. Large messages are encoded
+ * chunk by chunk, as the client reads them.
  */
 import type { RollTeller } from '../../api/subscription-buffer.js';
 import type { RollChange } from '../../catalog/changes.js';
@@ -30,20 +30,23 @@ const CHANGE_TYPES: Readonly<Record<RollChange['type'], number>> = {
   leave: wire.ChangeType.LEAVE,
 };
 
-/** Readers without a filter. */
+/** The reader shared by all subscribers that have no filter. */
 const EVERYBODY = new RollReader();
 const bytesForEverybody = new WeakMap<EventBatch, readonly Buffer[]>();
-/** All subscribers of a member get the same bookmark, twice a second. */
+/**
+ * The last encoded bookmark. It is cached because all subscribers on a member get the same one,
+ * twice a second.
+ */
 let lastBookmark: { readonly revision: Revision; readonly bytes: Buffer } | undefined;
 
 export class RollBytes implements RollTeller<Buffer> {
   readonly #path: string;
   readonly #reader: RollReader;
   readonly #instances: InstanceBytes;
-  /** Revision of the settings told last; undefined: none were. */
+  /** The revision of the settings last sent, or undefined if none were sent. */
   #settings: number | undefined;
 
-  /** `path`: of the service. */
+  /** @param path The path of the service's node. */
   constructor(path: string, filter: InstanceFilter | undefined, instances: InstanceBytes) {
     this.#path = path;
     this.#reader = filter === undefined ? EVERYBODY : new RollReader(filter);
@@ -135,7 +138,7 @@ const instanceBytes = madeOnce((instance: Instance) =>
   codec('Instance').encode(instanceMessage(instance)),
 );
 
-/** Where the message that starts with the item at `from` ends. */
+/** Returns the end index of the message that starts with the item at `from`. */
 function partEnd<T>(items: readonly T[], from: number, instanceOf: (item: T) => Instance): number {
   let end = from;
   for (let bytes = 0; end < items.length && bytes < ROLL_PART_BYTES_MAX; end++)
@@ -179,7 +182,7 @@ export function* effectiveChangesBytes(
   }
 }
 
-/** A SubscribeResponse of a snapshot whose instances are encoded already. */
+/** Encodes a snapshot SubscribeResponse from instances that are already encoded. */
 function snapshotBytes(
   instances: readonly Buffer[],
   flags: SnapshotFlags & { readonly more: boolean },

@@ -1,10 +1,11 @@
 /**
- * One Catalog.Subscribe call. It takes every delivery at once, whatever its reader does: what the connection
- * does not take waits in its feed, by the size of the service and not by the number of changes. When all that
- * waits on this member passes its bound, the changes are given up for a marked snapshot, and whoever has
- * nothing to give up is sent away.
+ * One Catalog.Subscribe call. It accepts every delivery immediately, however slowly the client
+ * reads. Anything that the connection cannot take is coalesced in the feed, whose size is bounded
+ * by the size of the service rather than the number of changes. When the member's total buffer
+ * exceeds its limit, buffered changes are dropped in favor of a resync snapshot, and subscribers
+ * with nothing to drop are disconnected.
  *
- * Events are passed on one by one for as long as the effective instances are the registered ones,
+ * Events are forwarded one by one as long as the effective instances equal the registered ones,
  * which needs no copy of the service. Once they differ, the call continues with an EffectiveFeed.
  */
 
@@ -45,7 +46,7 @@ export function subscribe(context: GrpcContext, call: Call): RollcallError | und
   return undefined;
 }
 
-/** What a subscriber of effective instances has asked for. */
+/** The request of a subscriber that receives effective instances. */
 interface Target {
   readonly service: string;
   readonly filter: InstanceFilter | undefined;
@@ -59,14 +60,20 @@ interface Parts {
   readonly target: Target | undefined;
 }
 
-/** The service itself too: its node holds the settings. */
+/**
+ * Creates a watch on the service's subtree, including the service node itself, which holds the
+ * settings.
+ */
 function watchOf(path: string, start: WatchStart['start']): WatchStart {
   return { type: 'watch', id: 1, timeoutMs: 0, watch: 1, path, scope: 'subtree', start };
 }
 
 const holders = new WeakMap<EffectiveView, number>();
 
-/** Returns the size of the view for its first and its last holder: a shared view counts once. */
+/**
+ * Adjusts a view's reference count. Returns the view's size for the first and last reference and 0
+ * otherwise, so that a shared view is counted once.
+ */
 function countHolder(view: EffectiveView | undefined, step: 1 | -1): number {
   if (view === undefined) return 0;
   const before = holders.get(view) ?? 0;
@@ -84,14 +91,14 @@ class Subscription extends AttachedCall {
   #resumedFrom: number;
   /** The client has, or is about to get, the registered instances as of the last delivery. */
   #hasRegistered = false;
-  /** Its share of what waits. */
+  /** This subscription's share of the instances buffered on the member. */
   #held = 0;
   #heldView: EffectiveView | undefined;
-  /** From asking for a snapshot until its reader has taken it. */
+  /** True from requesting a snapshot until the client has read it. */
   #isAsking = false;
-  /** The snapshot asked for has come whole. */
+  /** Whether all chunks of the requested snapshot have arrived. */
   #isWhole = false;
-  /** Any snapshot has come whole. */
+  /** Whether any snapshot has arrived completely. */
   #hasSnapshot = false;
 
   constructor(context: GrpcContext, call: Call, { feed, watch, target }: Parts) {
@@ -140,7 +147,7 @@ class Subscription extends AttachedCall {
     this.#effective = effective;
     const live = this.#feed.stop();
     if (live !== undefined) effective.take({ type: 'live', revision: live });
-    // A sink must not call back.
+    // Deferred because a sink must not call back into its attachment.
     this.context.ports.defer(() => {
       this.#follow(effective, target).catch((error: unknown) => this.#failWith(error));
     });
@@ -167,7 +174,7 @@ class Subscription extends AttachedCall {
     return isSettingsOnly ? { ...start, registeredAt: revision } : start;
   }
 
-  /** Nothing is unsent here: what waits is in the feed. */
+  /** Always 0, because this call buffers in its feed instead of applying backpressure. */
   override unsentBytes(): number {
     return 0;
   }
@@ -176,7 +183,10 @@ class Subscription extends AttachedCall {
     this.#goOn();
   }
 
-  /** It also runs for the shared copy of the service, which one call's failure must not affect. */
+  /**
+   * Sends buffered messages and catches any error. The shared service cache also calls this, and
+   * one call's failure must not affect it.
+   */
   #goOn(): void {
     if (!this.context.longCalls.has(this)) return;
     try {
@@ -214,7 +224,10 @@ class Subscription extends AttachedCall {
     this.#count(this.#feed.size, this.#effective?.outdated);
   }
 
-  /** When it is its turn, which is a later one: a sink must not call back. */
+  /**
+   * Queues a snapshot request. It is submitted in a later event-loop iteration, because a sink must
+   * not call back into its attachment.
+   */
   #askSnapshot(start: 'snapshot' | 'foreign' = 'snapshot'): void {
     if (this.#isAsking) return;
     this.#isAsking = true;

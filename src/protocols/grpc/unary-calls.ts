@@ -1,6 +1,7 @@
 /**
- * The callers of unary calls: over one connection those with the same identities in one namespace are one. They go with their
- * connection; beyond the bound, one that waits for nothing is let go.
+ * Handles unary gRPC calls. Calls on one connection with the same identities and namespace share
+ * one caller object. Callers are closed with their connection; above the per-connection limit, an
+ * idle one is evicted.
  */
 
 import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
@@ -30,12 +31,12 @@ import { callStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';
 import { roomOf, type UnsentRoom } from './wire/send-budget.js';
 
-/** With the name under which it is counted. */
+/** An operation together with its method name for metrics. */
 type Carried = Operation & { readonly name: string };
 
 export class AnonymousCallers {
   readonly #base: AnonymousBase;
-  /** Of each connection, by their namespace and identities. */
+  /** The callers of each connection, keyed by namespace and identities. */
   readonly #known = new Map<UnsentRoom, Map<string, Anonymous>>();
 
   constructor(base: AnonymousBase) {
@@ -72,7 +73,10 @@ export class AnonymousCallers {
   }
 }
 
-/** The one that came first; when it is busy, it comes last from now on. There are never more than have open calls. */
+/**
+ * Evicts the oldest caller, or moves it to the back if it is busy. Callers exceed the limit only
+ * while they have open calls.
+ */
 function letGo(there: Map<string, Anonymous>): void {
   const [first] = there;
   const [key, caller] = first!;
@@ -81,7 +85,10 @@ function letGo(there: Map<string, Anonymous>): void {
   else there.set(key, caller);
 }
 
-/** Answers written in one go: a millisecond or two of HTTP/2. */
+/**
+ * Number of responses written before yielding to the event loop: one or two milliseconds of HTTP/2
+ * work.
+ */
 const ANSWERS_PER_SLICE = 64;
 
 export interface AnonymousBase extends CallContext {
@@ -89,9 +96,11 @@ export interface AnonymousBase extends CallContext {
 }
 
 /**
- * The one attachment of all unary calls of one caller over one connection. Calls that arrive in the same turn are submitted
- * as one batch; answers are given in slices, so that a burst of them delays nobody else. While its client takes no
- * answers, reads wait, and nothing is kept for them. At its bound a call is turned away before anything is proposed.
+ * The attachment shared by all unary calls of one client on one connection. Calls that arrive in
+ * the same event-loop iteration are submitted as one batch, and responses are written in slices so
+ * that a burst does not delay other clients. While the client is not reading, its reads are paused
+ * and nothing is buffered for them. At the limit of pending calls, a call is rejected before
+ * anything is proposed.
  */
 class Anonymous implements CallSink, Caller {
   readonly #base: AnonymousBase;
@@ -105,7 +114,7 @@ class Anonymous implements CallSink, Caller {
   readonly #room: UnsentRoom;
   readonly #onRoom = (): void => this.#attachment.drained();
 
-  /** `address`: that all of them come from. */
+  /** `options.address` is the source address of all of this caller's calls. */
   constructor(
     base: AnonymousBase,
     who: Party & { readonly address: string; readonly room: UnsentRoom },
@@ -129,7 +138,7 @@ class Anonymous implements CallSink, Caller {
     return this.#pending.size === 0;
   }
 
-  /** The id for the next request; undefined when there is no room. */
+  /** Returns the ID for the next request, or undefined if too many calls are pending. */
   nextId(): number | undefined {
     return this.#pending.size >= ATTACHMENT_REQUESTS_MAX ? undefined : ++this.#lastId;
   }
@@ -148,12 +157,15 @@ class Anonymous implements CallSink, Caller {
     this.#base.ports.defer(this.#slice);
   }
 
-  /** Answers to changes are small, and each has a caller that waits: they are never held back. */
+  /**
+   * Always 0: responses to writes are small and each has a waiting call, so they are never held
+   * back.
+   */
   unsentBytes(): number {
     return 0;
   }
 
-  /** Everybody who waits. */
+  /** Fails all pending calls with the error. */
   fail(error: RollcallError): void {
     for (const pending of this.#pending.values()) fail(pending.reply, error);
     this.#base.metrics.inFlight(-this.#pending.size);
@@ -207,7 +219,7 @@ class Anonymous implements CallSink, Caller {
     this.#room.wait(this.#onRoom);
   }
 
-  /** A failure of one answer does not touch the others of its batch. */
+  /** Sends one response. A failure does not affect the other responses in the batch. */
   #answer(pending: Pending, delivery: Answered | Failure): string {
     try {
       return answer(pending, delivery, this.#base.service);
@@ -222,7 +234,7 @@ function isAnswer(delivery: Delivery): delivery is Answered | Failure {
   return type === 'outcome' || type === 'answer' || type === 'failure';
 }
 
-/** A call that waits. */
+/** A unary call that is waiting for its response. */
 export interface Pending {
   readonly operation: Carried;
   readonly request: Asked;
@@ -231,7 +243,7 @@ export interface Pending {
   readonly call: Pick<AnyCall, 'isOver'>;
 }
 
-/** The code for the metrics. */
+/** Sends the response to a call, and returns its result code for metrics. */
 function answer(
   { operation, request, reply, call }: Pending,
   delivery: Answered | Failure,
@@ -239,7 +251,8 @@ function answer(
 ): string {
   const refusal = refusalIn(delivery);
   if (refusal !== undefined) return fail(reply, refusal.error, refusal.position);
-  // When a client goes that has read nothing, there is room for his next answers: each would be a megabyte for nobody.
+  // When a client that read nothing disconnects, its paused reads resume. Skip encoding their
+  // responses, which can be a megabyte each.
   if (call.isOver) return 'OK';
   const response = operation.answer(delivery as Answered, request.kept as never, service);
   if (response instanceof RollcallError) return fail(reply, response);
@@ -260,7 +273,10 @@ interface UnaryContext extends Pick<AnonymousBase, 'metrics' | 'ports'> {
   readonly callers: AnonymousCallers;
 }
 
-/** Each call becomes a request of the service, submitted with the others of its caller, and its answer ends the call. */
+/**
+ * Creates the unary handlers of a service. Each call becomes a service request, which is batched
+ * with the caller's other requests, and its response completes the call.
+ */
 export function unaryHandlers(
   context: UnaryContext,
   service: string,
@@ -294,8 +310,8 @@ function unary(context: UnaryContext, operation: Carried): Handler {
 }
 
 /**
- * What ends a call that is no request of the service by itself: with an error or an answer, counted under its name where it has
- * one.
+ * Returns a function that completes a call handled outside the request pipeline, with an error or a
+ * response. If `name` is given, the call is recorded in metrics under it.
  */
 export function endOf(
   { metrics, ports }: Pick<AnonymousBase, 'metrics' | 'ports'>,
@@ -312,7 +328,10 @@ export function endOf(
   };
 }
 
-/** A little earlier than the call's own deadline, so that what is known arrives before the call gives up. 0: the caller set none. */
+/**
+ * Returns a timeout slightly shorter than the call's deadline, so that the outcome reaches the
+ * client before it gives up. Returns 0 if the client set no deadline.
+ */
 export function timeoutOf(call: { getDeadline(): Date | number }, ports: Clock): number {
   const deadline = Number(call.getDeadline());
   if (deadline === Number.POSITIVE_INFINITY) return 0;

@@ -1,6 +1,6 @@
 /**
- * Watch events as bytes, encoded once for all subscribers: an event batch is shared by everyone who
- * watches the same place, so what it looks like on the wire is kept beside it for as long as it lives.
+ * Encodes watch events once for all subscribers. An event batch is shared by all watchers of the
+ * same path, so its encoded form is cached for the lifetime of the batch.
  */
 
 import { CHARACTER_BYTES } from '../../api/cluster.js';
@@ -21,7 +21,9 @@ import { messageBytes, writeWatchEvents } from './fast-encoders.js';
 import { AttachedCall } from './stream-writer.js';
 import type { ServerCall } from './wire/call.js';
 
-/** The WatchResponse that carries the batch; several when one would grow past what receivers take. */
+/**
+ * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.
+ */
 export const eventBytes = madeOnce(({ revision, events }: EventBatch): readonly Buffer[] =>
   cutByBytes(events).map((part, i, all) =>
     messageBytes(writeWatchEvents, { revision, events: part }, i < all.length - 1),
@@ -30,7 +32,10 @@ export const eventBytes = madeOnce(({ revision, events }: EventBatch): readonly 
 
 type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
 
-/** WatchResponses of one part of a snapshot, cut so that none grows past what receivers take. */
+/**
+ * Encodes one chunk of a snapshot as WatchResponses, split so that none exceeds the receiver's size
+ * limit.
+ */
 export function snapshotBytes(snapshot: SnapshotDelivery): Buffer[] {
   const { revision, resync, isForeign: epochChanged, restarted } = snapshot;
   const parts = cutByBytes(snapshot.nodes);
@@ -42,12 +47,15 @@ export function snapshotBytes(snapshot: SnapshotDelivery): Buffer[] {
   });
 }
 
-/** What a node takes on the wire besides its path, data and override, at most. */
+/** Upper bound on a node's encoded size, excluding its path, data and override. */
 const NODE_BYTES = 128;
 
 type Sized = Pick<TreeNode, 'path' | 'data' | 'override'>;
 
-/** At least one part, which may be empty. */
+/**
+ * Splits nodes into chunks of about `bytesMax` bytes. Always returns at least one chunk, which may
+ * be empty.
+ */
 export function cutByBytes<T extends Sized>(
   nodes: readonly T[],
   bytesMax = PAGE_BYTES_MAX,
@@ -75,7 +83,10 @@ function textLength({ action, actor, reason }: Override): number {
   return action.length + actor.length + reason.length;
 }
 
-/** Empty for what a watch does not carry, or what its reader need not know. */
+/**
+ * Encodes a delivery as WatchResponses. Returns an empty list if watches do not carry that kind of
+ * delivery, or the filter excludes all of it.
+ */
 export function watchResponses(delivery: Delivery, sieve?: RollSieve): readonly Buffer[] {
   switch (delivery.type) {
     case 'events': {

@@ -1,4 +1,7 @@
-/** Response bodies that many clients share: encoded once, and without blocking the event loop. */
+/**
+ * Cache of response bodies that many clients share. Each is encoded once, without blocking the
+ * event loop.
+ */
 import { madeOnce } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import {
@@ -25,7 +28,7 @@ export async function encodeInSlices(
   return Buffer.concat([...slices, Buffer.from(slice)]);
 }
 
-/** The text of each item, all but the first preceded by `separator`. */
+/** Yields the serialized items, each after the first preceded by `separator`. */
 export function* separated<Item>(
   items: Iterable<Item>,
   textOf: (item: Item) => string,
@@ -40,19 +43,22 @@ export function* separated<Item>(
 
 interface Entry {
   readonly body: Promise<Buffer>;
-  /** 0 until it is encoded. */
+  /** The size of the body, or 0 while it is being encoded. */
   bytes: number;
 }
 
 /**
- * Bodies by the immutable list that they were made from, and by a key for the format and filter.
- * They are freed with the list. Clients choose the filters, so the bodies of one list are bounded
- * in number and size; the oldest is evicted first.
+ * Caches encoded bodies by the immutable list they were built from, and by a key for the format and
+ * filter. They are garbage-collected with the list. Clients choose the filters, so the bodies of
+ * one list are limited in number and size; the oldest is evicted first.
  */
 export class BodyCache {
   readonly #entriesOf = madeOnce((_: object) => new Map<string, Entry>());
 
-  /** Requests that arrive during the encoding share its result. */
+  /**
+   * Returns the cached body, or encodes it. Requests that arrive during the encoding share its
+   * result.
+   */
   get(list: object, key: string, encode: () => Promise<Buffer>): Promise<Buffer> {
     const entries = this.#entriesOf(list);
     const cached = entries.get(key);

@@ -1,4 +1,7 @@
-/** What a door for guests says of the API that it speaks: a table of routes, and how things are said in that protocol. */
+/**
+ * The interface that a compatibility API (Consul, Eureka) implements: a route table, plus how its
+ * protocol carries tokens and errors.
+ */
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Rolls } from '../../api/cache/catalog-cache.js';
@@ -11,36 +14,42 @@ import { plainText } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { Service } from '../../server/service.js';
 
-/** One request of a guest. */
+/** One request to a compatibility API. */
 export interface Asked {
-  /** What stands in the path for each `:name`, decoded. */
+  /** The decoded path parameters, one for each `:name` in the route. */
   readonly names: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
   readonly headers: IncomingHttpHeaders;
   readonly identities: readonly string[];
-  /** That he calls from. */
+  /** The client's source address. */
   readonly address: string;
-  /** His body. Rejects with TOO_LARGE. */
+  /** Reads the request body. Rejects with TOO_LARGE if it exceeds the limit. */
   text(): Promise<string>;
-  /** While `task` goes on he waits for changes. `signal`: he has gone, or the door closes. */
+  /**
+   * Runs `task` as a long poll that waits for changes. `signal` aborts when the client disconnects
+   * or the listener closes.
+   */
   waiting<Result>(task: (signal: AbortSignal) => Promise<Result>): Promise<Result>;
 }
 
 export interface Answer {
-  /** 200 unless it is said. */
+  /** The HTTP status. Defaults to 200. */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
-  /** The same buffer for the same answer: it is packed once for all who take it so. */
+  /**
+   * The response body. Reuse the same Buffer for identical responses, so that it is compressed only
+   * once for all clients.
+   */
   readonly body?: string | Buffer;
 }
 
-/** What a door answers from. */
+/** The dependencies available to the handlers of a compatibility API. */
 export interface Backing {
   readonly time: Time;
   readonly service: Service;
   readonly rolls: Rolls;
   readonly kept: KeptRegistrations;
-  /** Rejects with a RollcallError. */
+  /** Runs an API operation on behalf of the principal. Rejects with a RollcallError. */
   run<Message, Response>(
     operation: Operation<Message, Response>,
     message: Message,
@@ -50,14 +59,20 @@ export interface Backing {
 
 export interface GuestRoute {
   readonly verb: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** As in "/v1/health/service/:name". A slash at the end of a request makes no difference. */
+  /**
+   * The route pattern, such as "/v1/health/service/:name". A trailing slash in a request is
+   * ignored.
+   */
   readonly path: string;
-  /** The route needs no role. All others are refused to a client without one. */
+  /** Set if the route needs no role. All other routes reject a client without one. */
   readonly isPublic?: true;
   readonly answer: (asked: Asked, backing: Backing) => Answer | Promise<Answer>;
 }
 
-/** An error as these protocols say it: its status, and why in one line. What is not named is 500. */
+/**
+ * Returns a function that converts an error to a response with the mapped HTTP status and a
+ * one-line message. Unmapped codes get status 500.
+ */
 export function refusing(
   statuses: Partial<Record<ErrorCode, number>>,
 ): (error: RollcallError) => Answer {
@@ -69,15 +84,19 @@ export function refusing(
 }
 
 export interface GuestApi {
-  /** Of the door, for what is counted. */
+  /** The protocol's name, used in metrics. */
   readonly name: string;
   readonly routes: readonly GuestRoute[];
-  /** What he has shown, as "Bearer TOKEN". Undefined: nothing. */
+  /** Returns the request's credential as "Bearer TOKEN", or undefined if it has none. */
   readonly tokenOf: (asked: Pick<Asked, 'headers' | 'query'>) => string | undefined;
-  /** The principal of a request, for a protocol in which requests name a namespace. */
+  /**
+   * Returns the principal of a request. Needed for protocols in which requests name a namespace.
+   */
   readonly partyOf?: (asked: Asked) => Party;
-  /** What it does by itself while the door is open. Returns what ends that. */
+  /**
+   * Starts background work that runs while the listener is open. Returns a function that stops it.
+   */
   readonly begin?: (backing: Backing) => () => void;
-  /** In the words of its protocol. */
+  /** Converts an error to a response in this protocol's format. */
   readonly refuse: (error: RollcallError) => Answer;
 }

@@ -1,6 +1,7 @@
 /**
- * A door that speaks the HTTP API of another product, for programs that stay as they are. What is of HTTP is done here: connections,
- * who asks, bodies, waiting, answers. What is said is the business of the API.
+ * HTTP server for compatibility APIs, which emulate another product so that its clients work
+ * unchanged. It handles the HTTP concerns: connections, authentication, request bodies, long polls
+ * and responses. The `CompatApi` supplies the routes and their content.
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -43,11 +44,12 @@ interface Exchange {
 }
 
 const TIMEOUTS = {
-  // A slow or silent client may not hold a connection for longer.
+  // A slow or idle client may not hold a connection for longer than these timeouts.
   headersTimeout: 10_000,
   requestTimeout: 30_000,
   connectionsCheckingInterval: 2_000,
-  // Who thinks that his connection is still open sends the next request there, and it fails.
+  // Keep idle connections open for long: a client that reuses a connection the server has just
+  // closed gets a failed request.
   keepAliveTimeout: HTTP_GUEST_IDLE_MS_MAX,
 };
 const CLOSING_LOOK_MS = 20;
@@ -68,7 +70,8 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
       if (client.socket.isPaused()) client.socket.resume();
     },
   });
-  // Connections come to it from elsewhere. It looks for slow requests only once it hears that it listens.
+  // This server never listens itself; sockets are handed to it. Node.js enforces request timeouts
+  // only after the 'listening' event.
   server.emit('listening');
   const end = api.begin?.(desk.backing);
   return {
@@ -82,7 +85,10 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
   };
 }
 
-/** Requests under way may finish; whoever is still there after the time given is cut off. */
+/**
+ * Lets in-flight requests finish, then destroys the connections that are still open after
+ * `withinMs`.
+ */
 async function close(
   server: Server,
   open: ReadonlyMap<Socket, unknown>,
@@ -94,17 +100,17 @@ async function close(
     await new Promise<void>((resolve) => void time.after(CLOSING_LOOK_MS, resolve));
   }
   for (const socket of open.keys()) socket.destroy();
-  // It ends its own timer.
+  // This stops the server's own connection-checking timer.
   server.close();
 }
 
 const pack = promisify(gzip);
 const packOnce = madeOnce((body: Buffer) => pack(body));
 
-/** Where requests are taken, and answered one by one from the table of the API. */
+/** Authenticates requests and dispatches them to the handlers in the API's route table. */
 class Desk {
   readonly app = new Hono<Exchange>({ strict: false });
-  /** Who is behind each connection. */
+  /** The client behind each open connection. */
   readonly clients = new Map<Socket, Client>();
   readonly #context: DoorContext;
   readonly #api: GuestApi;
@@ -157,7 +163,10 @@ class Desk {
     this.backing.rolls.close();
   }
 
-  /** Counted as all requests are, but for those that wait for changes: how long they take says nothing. */
+  /**
+   * Creates the handler for a route. Requests are recorded in metrics, except long polls, whose
+   * duration is meaningless.
+   */
   #answering(route: GuestRoute): Handler<Exchange> {
     const { metrics, time } = this.#context;
     const name = `${this.#api.name}/${route.verb} ${route.path}`;
@@ -207,7 +216,8 @@ class Desk {
       address,
       text: async () => {
         const body = await readBody(incoming, this.#bodies, HTTP_BODY_BYTES_MAX);
-        // A client can delay its body until its token has expired or was replaced.
+        // Authenticate again, because a client can delay its body until its token has expired or
+        // been rotated.
         await this.#identify(incoming, query);
         return body.toString('utf8');
       },
@@ -230,7 +240,7 @@ class Desk {
     query: URLSearchParams,
   ): Promise<Pick<Asked, 'identities' | 'address'>> {
     const { problem, proven, keep } = this.clients.get(socket)!;
-    // No token would help him.
+    // The connection was rejected on admission, so no token can help.
     if (problem !== undefined) throw problem;
     const address = plainAddress(socket.remoteAddress ?? '');
     const shown = this.#api.tokenOf({ headers, query });
@@ -243,7 +253,10 @@ class Desk {
     throw full();
   }
 
-  /** Straight to the connection: the runtime would take it there through a stream of its own. */
+  /**
+   * Writes the response directly to the connection, bypassing the extra stream that Hono's Node.js
+   * adapter would use.
+   */
   async #send(
     c: Context<Exchange>,
     { status = 200, headers, body = '' }: Answer,
@@ -256,7 +269,8 @@ class Desk {
     const bytes = packed ? await packed : body;
     const length = Buffer.byteLength(bytes);
     if (length > HTTP_ANSWER_AT_ONCE_BYTES_MAX) await this.#turns.next(length);
-    // Blocking queries that share a body all resume when it is encoded.
+    // Pace blocking queries that share a body, because they all resume together when it has been
+    // encoded.
     else if (hasWaited) await this.#turns.wait(length);
     outgoing.writeHead(status, {
       ...headers,
@@ -268,7 +282,10 @@ class Desk {
   }
 }
 
-/** A web site that somebody visits could speak through his browser to a door on his machine. */
+/**
+ * CSRF protection. Rejects writes that carry an Origin header, because any website could send them
+ * through a visitor's browser to a member on that machine.
+ */
 function refusePages({ method, headers }: IncomingMessage): void {
   if (method === 'GET' || headers.origin === undefined) return;
   throw new RollcallError('DENIED', 'pages of web sites may change nothing here');

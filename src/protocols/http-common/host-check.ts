@@ -1,6 +1,6 @@
 /**
- * The check of the Host header, against DNS rebinding. A web site can point its own name at a
- * member, and its scripts then call the member from the address of the browser.
+ * Validates the Host header to prevent DNS rebinding, in which a website points its own name at a
+ * member so that its scripts can call the member from the browser's address.
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
@@ -9,7 +9,10 @@ import { RollcallError } from '../../model/errors.js';
 import { RefusalLog } from '../../security/log-throttle.js';
 import type { DoorContext } from '../../server/protocol.js';
 
-/** The longest DNS name. A header can be far longer, and the name is logged. */
+/**
+ * Maximum length of a DNS name. The logged host name is truncated to it, because a header can be
+ * far longer.
+ */
 const NAME_LENGTH_MAX = 253;
 
 type HostCheckDeps = Pick<DoorContext, 'service' | 'logger' | 'time' | 'allowedHosts'>;
@@ -22,7 +25,10 @@ export class HostCheck {
     this.#deps = deps;
   }
 
-  /** Returns DENIED if the address is the only credential and the host is not the cluster's. */
+  /**
+   * Returns a DENIED error if the source address is the only credential and the Host header does
+   * not name the cluster.
+   */
   validate(
     { headers, socket }: Pick<IncomingMessage, 'headers' | 'socket'>,
     identities: readonly string[],
@@ -33,7 +39,7 @@ export class HostCheck {
     const name = parseHostName(headers.host ?? '');
     if (this.#isAllowed(name)) return undefined;
     const problem = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed without a token: add it to --allowed-hosts on the members, use an IP address, or send a token`;
-    // Prometheus and Eureka's clients show only the status code.
+    // Log the rejection, because Prometheus and Eureka clients display only the status code.
     const { logger, time } = this.#deps;
     const refusal = { peer: originOf(socket), reason: problem };
     if (this.#refusals.isNews(refusal, time.nowMs()))
@@ -53,7 +59,7 @@ export class HostCheck {
   }
 }
 
-/** The name in HOST or HOST:PORT, in lower case. */
+/** Returns the lowercase host name from HOST or HOST:PORT. */
 export function parseHostName(host: string): string {
   return hostOf(/:\d+$/.test(host) ? host : `${host}:80`).toLowerCase();
 }

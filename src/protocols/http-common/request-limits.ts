@@ -1,4 +1,7 @@
-/** What callers over HTTP may have of a member: how much they send, how many requests and answers are under way, and who waits. */
+/**
+ * Resource limits for HTTP clients: request body size, pipelined requests, response pacing, and the
+ * number of long polls and event streams.
+ */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -15,17 +18,17 @@ import {
 } from '../../model/limits.js';
 import type { Unread } from '../slow-clients.js';
 
-/** What the smallest response counts for in the budget of a turn. */
+/** The minimum cost of a response in the byte budget of one event-loop iteration. */
 const RESPONSE_COST_MIN = HTTP_ANSWER_AT_ONCE_BYTES_MAX / HTTP_RESPONSES_AT_ONCE_MAX;
 
 /**
- * Spreads responses over turns of the event loop, in order: one change of a service wakes all its
- * blocking queries at once. A turn takes one large response, or several small ones. The queue has
- * at most one entry for each open request.
+ * Spreads responses over event-loop iterations in FIFO order, because one change to a service wakes
+ * all its blocking queries at once. Each iteration sends one large response or several small ones.
+ * The queue has at most one entry per open request.
  */
 export class Turns {
   readonly #ports: Pick<Time, 'defer'>;
-  /** Bytes that clients of this member have not taken, over all its doors. */
+  /** The budget of unsent bytes, shared by all listeners of this member. */
   readonly #unread: Pick<SharedCount, 'share'>;
   readonly #queue = new Fifo<{ readonly bytes: number; readonly resume: () => void }>();
 
@@ -34,13 +37,16 @@ export class Turns {
     this.#unread = unread;
   }
 
-  /** Resolves in a later turn that has room for a response of this size. */
+  /** Resolves in a later event-loop iteration that has capacity for a response of this size. */
   wait(bytes = 0): Promise<void> {
     if (this.#queue.length === 0) this.#ports.defer(() => this.#runTurn());
     return new Promise((resume) => this.#queue.push({ bytes, resume }));
   }
 
-  /** Like `wait`, but rejects with OVERLOADED while clients leave too much unread. */
+  /**
+   * Like `wait`, but rejects with OVERLOADED if the member's send buffer has no capacity for the
+   * response.
+   */
   async next(bytes: number): Promise<void> {
     await this.wait(bytes);
     if (bytes <= this.#unread.share) return;
@@ -60,15 +66,19 @@ export class Turns {
   }
 }
 
-/** Event streams and long polls of a member: for each something is kept ready. */
+/**
+ * Limits the number of event streams and long polls on a member, each of which holds resources
+ * while it waits.
+ */
 export class Waiters {
   #count = 0;
-  /** Of each holder (`fair-share.ts`). */
+  /** The number of waiting requests for each quota key (see `admission/fair-share.ts`). */
   readonly #held = new Tally();
 
   /**
-   * `line`: his connection, or his stream on one with others. While he waits it is silent, which is no fault of his. Returns what
-   * ends that. Throws OVERLOADED.
+   * Acquires a slot and returns a function that releases it. `connection` is the client's socket,
+   * or its stream on HTTP/2; its idle timeout is disabled meanwhile, because a waiting client sends
+   * nothing. Throws OVERLOADED if the client is over its fair share.
    */
   enter(line: { setTimeout(ms: number): unknown }, identities: readonly string[]): () => void {
     const holder = holderOf(identities);
@@ -91,16 +101,18 @@ export class Waiters {
 type Answer = (request: IncomingMessage, response: ServerResponse) => unknown;
 
 /**
- * One request of a connection is answered after the other. A client may send a thousand in one packet before it reads anything; begun
- * together, their answers would be gigabytes. Whoever sends too many ahead is cut off: what could be said to him would have to wait
- * behind them.
+ * Wraps a handler so that the pipelined requests of a connection are processed one at a time. A
+ * client may send a thousand requests in one packet before reading anything, and handling them
+ * concurrently could buffer gigabytes. A client that pipelines too many is disconnected, since an
+ * error response would have to wait behind them.
  */
 export function oneByOne(answer: Answer, unread: Unread): Answer {
-  /** Requests that wait for the one before them, of connections where one is under way. */
+  /** The queued requests of each connection that has a request in progress. */
   const waiting = new WeakMap<Socket, (() => void)[]>();
   const begin = (request: IncomingMessage, response: ServerResponse): void => {
     const { socket } = request;
-    // All of the answer is written; then the client has taken it, or is gone.
+    // 'prefinish' means the whole response is buffered; 'close' means the client has read it or
+    // disconnected.
     response.once('prefinish', () => unread.wait(socket));
     response.once('close', () => {
       unread.taken(socket);
@@ -122,8 +134,9 @@ export function oneByOne(answer: Answer, unread: Unread): Answer {
 }
 
 /**
- * What is too long is not read to its end, and its sender hears so; so when too much comes from all together. `bodies`: bytes that
- * are still coming, over all connections.
+ * Reads a request body. Stops early with TOO_LARGE if it exceeds `bytesMax`, or with OVERLOADED if
+ * all clients together are sending too much. `bodyBudget` counts the bytes of incomplete bodies
+ * across all connections.
  */
 export async function readBody(
   incoming: IncomingMessage,
@@ -143,7 +156,7 @@ export async function readBody(
       chunks.push(chunk);
     }
   } catch (error) {
-    // By its sender, or because it took too long.
+    // The client aborted the request, or it timed out.
     throw isRollcallError(error) ? error : invalid('the body broke off before all of it had come');
   } finally {
     bodies.used -= bytes;

@@ -1,6 +1,7 @@
 /**
- * The HTTP API, for whatever has no gRPC: one route for each row of its table. Every answer is JSON, but for values, which are as they
- * are; what went wrong is a problem document.
+ * The REST API, for clients without gRPC. It has one route for each row of the route table.
+ * Responses are JSON, except node values, which are returned as they are stored. Errors are RFC
+ * 9457 problem documents.
  */
 import { type Handler, Hono } from 'hono';
 import { Rolls } from '../../api/cache/catalog-cache.js';
@@ -23,7 +24,7 @@ import { ROUTES, ROUTES_TEXT } from './routes/table.js';
 export interface HttpApi {
   readonly routes: Hono<Exchange>;
   readonly parts: Parts;
-  /** Ends what waits. */
+  /** Closes the API and ends all waiting requests. */
   close(): void;
 }
 
@@ -53,7 +54,10 @@ export function createApi(door: Omit<DoorContext, 'listen'>): HttpApi {
   return { routes, parts, close: () => rolls.close() };
 }
 
-/** The path of a value has slashes. */
+/**
+ * Converts an OpenAPI path to a Hono pattern. `{path}` becomes a wildcard, because a node path
+ * contains slashes.
+ */
 function patternOf({ path }: Pick<Route, 'path'>): string {
   return path.replace('/{path}', '/*').replace(/\{(\w+)\}/g, ':$1');
 }
@@ -67,7 +71,10 @@ function otherVerb(path: string): Handler<Exchange> {
   };
 }
 
-/** Counted as all requests are, but for those that wait for changes: how long they take says nothing. */
+/**
+ * Creates the handler for a route. Requests are recorded in metrics, except long polls and event
+ * streams, whose duration is meaningless.
+ */
 function answering(
   route: Route,
   parts: Parts,
@@ -93,7 +100,10 @@ function answering(
   };
 }
 
-/** Until rules say who may do what, whoever sits at the member's own machine may do everything there, and others only look. */
+/**
+ * Until access rules are enforced, only clients on the member's own machine may write or read
+ * private data. Returns the error for any other client that tries.
+ */
 function placeProblem(
   { verb, isPrivate }: Route,
   c: Request,

@@ -1,6 +1,7 @@
 /**
- * Who asks over HTTP: where from, and what he has proven. Until access rules are enforced, whoever sits at the member's own machine
- * is trusted with more than others, so a page of a stranger that his browser shows must not speak for him.
+ * Authenticates HTTP clients by source address, certificate, token or web UI session. Until access
+ * rules are enforced, clients on the member's own machine get extra trust, so requests that a
+ * foreign web page makes through a local browser must not count as local.
  */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -21,23 +22,29 @@ import { type UiSession, UiSessions } from './ui-sessions.js';
 export interface Visitor {
   readonly identities: readonly string[];
   readonly address: string;
-  /** He sits at this machine himself: no proxy speaks for another. */
+  /**
+   * Whether the request comes directly from this machine, not through a proxy or from a foreign web
+   * page.
+   */
   readonly isHere: boolean;
-  /** He has shown a certificate or a token. */
+  /** Whether the client presented a certificate or a token. */
   readonly hasProof: boolean;
-  /** Of his token, milliseconds since 1970; 0: never. */
+  /** When the client's token expires, in Unix milliseconds. 0 means never. */
   readonly expiresAt: number;
   /** The session of the web UI that authenticated the request, if one did. */
   readonly session?: UiSession;
 }
 
-/** A request with who makes it. Without a connection there is no `incoming`. */
+/**
+ * The Hono environment of a request, including its authenticated client. `incoming` is absent if
+ * the request has no real connection.
+ */
 export interface Exchange {
   Bindings: Partial<HttpBindings>;
   Variables: {
     visitor: Visitor;
     turns: Turns;
-    /** Bytes of bodies that are still coming, over all connections. */
+    /** The budget for incomplete request bodies, shared by all connections. */
     bodies: SharedCount;
   };
 }
@@ -69,7 +76,10 @@ export class Visitors {
     return found;
   }
 
-  /** The session that the cookie and the key of a request name, if the UI itself sent it. */
+  /**
+   * Returns the web UI session identified by the request's cookie and session key, but only for
+   * same-origin requests.
+   */
   findSession(request: Asked): UiSession | undefined {
     const { cookie: cookies = '', [UI_SESSION_HEADER]: key } = request.headers;
     if (typeof key !== 'string' || !isOfPage(request)) return undefined;
@@ -89,7 +99,10 @@ export class Visitors {
     return `rollcall_${createHash('sha256').update(scope).digest('hex').slice(0, 16)}`;
   }
 
-  /** `proven` are the identities of a certificate, and `shown` is an Authorization header. */
+  /**
+   * Authenticates a request from the identities of its client certificate and its Authorization
+   * header, if any.
+   */
   async authenticate(
     request: Asked,
     proven: readonly string[],
@@ -111,7 +124,10 @@ export class Visitors {
   }
 }
 
-/** `what` this port does there only, until access rules are enforced. */
+/**
+ * Returns the DENIED error for an `action` that only local clients may use until access rules are
+ * enforced.
+ */
 export function onlyHere(what: string): RollcallError {
   const text = `until access rules are enforced, this port ${what} only on the member's own machine: ask there, or by gRPC, or see \`rollcall access\``;
   return new RollcallError('DENIED', text);
@@ -119,12 +135,19 @@ export function onlyHere(what: string): RollcallError {
 
 const OF_PROXIES = /^(forwarded|via|x-real-ip|x-forwarded-.*)$/;
 
-/** Some proxies add nothing, and speak the old HTTP as nobody else does. */
+/**
+ * Returns whether the request came through a proxy. Some proxies add no headers, but are the only
+ * clients that still use HTTP/1.0.
+ */
 function isPassedOn({ headers, httpVersion }: Asked): boolean {
   return httpVersion === '1.0' || Object.keys(headers).some((name) => OF_PROXIES.test(name));
 }
 
-/** A browser names the page that asks. A name that leads here may be anybody's, and another address is that of a proxy. */
+/**
+ * Returns whether the request may come from a foreign web page, judging by Host, Origin and
+ * Referer. A non-local Host is suspect: any domain can be pointed at this member, and another
+ * address belongs to a proxy.
+ */
 function isOfStranger({ headers, socket }: Asked): boolean {
   const { host = '', origin, referer } = headers;
   if (!isHereByName(host, socket)) return true;
@@ -134,7 +157,10 @@ function isOfStranger({ headers, socket }: Asked): boolean {
   );
 }
 
-/** Browsers say with each change where it comes from. What is only read, no other page gets to see. */
+/**
+ * Returns whether the request comes from the web UI's own origin. Browsers send the origin with
+ * every write. Reads without one are allowed, because other pages cannot see the response.
+ */
 export function isOfPage({ headers, method }: Asked): boolean {
   const { origin, host } = headers;
   const site = headers['sec-fetch-site'];
@@ -144,7 +170,10 @@ export function isOfPage({ headers, method }: Asked): boolean {
   return [host, headers['x-forwarded-host']].some((name) => origin.endsWith(`//${name}`));
 }
 
-/** HOST:PORT that only somebody on this machine asks for: of the machine alone, or where the connection has come. */
+/**
+ * Returns whether the Host header is one that only a local client would use: a loopback name, or
+ * the address on which the connection arrived.
+ */
 function isHereByName(
   host: string,
   { localAddress = '', localPort = 0 }: Pick<Socket, 'localAddress' | 'localPort'>,
@@ -155,7 +184,10 @@ function isHereByName(
   );
 }
 
-/** For requests that people are to type: as somebody has reached this member. */
+/**
+ * Returns the address at which the client reached this member, for example commands shown to the
+ * user.
+ */
 export function addressIn(url: string): string {
   const { protocol, host } = new URL(url);
   return `${protocol === 'https:' ? 'https://' : ''}${host}`;

@@ -1,7 +1,8 @@
 /**
- * Whoever asks whether a member lives must find a place, or the member is started again for nothing. A connection that asks for more
- * is a client's from then on, and has its place among those. So has one that has not asked yet when too many others come: of a
- * thousand who call at the same second none has said anything.
+ * Reserves connection slots for liveness probes, so that a member at its connection limit is not
+ * restarted by its supervisor. A connection that requests anything else moves to the regular client
+ * slots. So does the oldest idle connection when the probe slots overflow, because in a burst of a
+ * thousand clients none has sent a request yet.
  */
 
 import type { Socket } from 'node:net';
@@ -16,7 +17,7 @@ export class Room {
   readonly #service: Pick<Service, 'connections' | 'access'>;
   readonly #open = new Strangers<string>();
   readonly #sockets = new Map<string, Socket>();
-  /** Among the clients, of whom it is not known yet what they want. */
+  /** Connections that hold a client slot but have not sent an authenticated request yet. */
   readonly #admitted = new Map<string, AdmittedConnection>();
 
   constructor(service: Pick<Service, 'connections' | 'access'>) {
@@ -41,7 +42,10 @@ export class Room {
     });
   }
 
-  /** False: there are too many of them, or he has too many. `socket`: as the door speaks to it. */
+  /**
+   * Moves the connection to a client slot. Returns false if the member or this client has too many
+   * connections. `socket` is the one that the HTTP server uses.
+   */
   isClient(socket: Socket, identities: readonly string[]): boolean {
     const place = originOf(socket);
     if (this.#sockets.has(place) && !this.#admit(place, socket)) return false;

@@ -1,6 +1,7 @@
 /**
- * Server-sent events to one reader, written straight to his connection: a change for a thousand of them is one text and a thousand
- * writes. Says every few seconds that it is alive. Who takes nothing for long is cut off.
+ * A server-sent events (SSE) stream to one client. Events are written directly to the connection,
+ * so a change for a thousand clients is encoded once and written a thousand times. It sends a
+ * heartbeat every few seconds, and disconnects a client that stops reading for too long.
  */
 import type { ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
@@ -23,14 +24,14 @@ const ALIVE_MS = 5_000;
 const HEADERS = {
   'content-type': 'text/event-stream; charset=utf-8',
   'cache-control': 'no-store',
-  // Proxies that would keep events until they have enough of them.
+  // Disables response buffering in proxies such as nginx, which would delay events.
   'x-accel-buffering': 'no',
 };
 
 /** Text that is encoded once for all clients that receive it. Both fields share their bytes. */
 export interface EncodedText {
   readonly plain: Buffer;
-  /** As a chunk of HTTP/1.1. */
+  /** The same text, framed as an HTTP/1.1 chunk. */
   readonly chunk: Buffer;
 }
 
@@ -51,11 +52,14 @@ export interface StreamParts {
   readonly access: Pick<Access, 'era'>;
   readonly pulse: Pulse;
   readonly waiters: Waiters;
-  /** Bytes that clients of this member have not taken, over all its doors. */
+  /** The budget of unsent bytes, shared by all listeners of this member. */
   readonly unread: SharedCount;
 }
 
-/** What has changed for him he hears when he comes again. */
+/**
+ * Returns the error that makes a client reconnect, so that it is authenticated and authorized
+ * again.
+ */
 function askAgain(): RollcallError {
   return new RollcallError('UNAVAILABLE', 'the rules of access have changed, or a token has ended');
 }
@@ -63,17 +67,20 @@ function askAgain(): RollcallError {
 export class EventStream {
   readonly #out: ServerResponse;
   readonly #line: Line;
-  /** Where events go once the headers have gone. */
+  /** The stream that events are written to after the headers have been sent. */
   #sink: Writable;
   /** Whether the sink is the socket of a chunked response, so that the framing is done here. */
   #framesChunks = false;
   readonly #parts: StreamParts;
   readonly #holder: string;
-  /** When what he has shown ends, milliseconds since 1970; 0: never. */
+  /** When the client's token expires, in Unix milliseconds. 0 means never. */
   readonly #expiresAt: number;
-  /** An open stream keeps its UI session from idling, and ends with it. */
+  /**
+   * The web UI session, if any. An open stream keeps the session from idling out, and closes when
+   * it expires.
+   */
   readonly #session: UiSession | undefined;
-  /** Of the rules by which he was let in. */
+  /** Identifies the version of the RBAC rules under which the client was authorized. */
   readonly #era: object;
   readonly #over = new AbortController();
   readonly #begun: Promise<Response>;
@@ -81,16 +88,19 @@ export class EventStream {
   readonly #stop: () => void;
   #begin: (response: Response) => void = () => {};
   #refuse: (error: RollcallError) => void = () => {};
-  /** He has not taken what was written. */
+  /** Whether the send buffer is full because the client has not read earlier writes. */
   #isFull = false;
   #fullSinceMs = 0;
   #isOver = false;
   #owed = 0;
   #place = '';
-  /** Called when there is room again, and when it is over. */
+  /** Called when the send buffer has drained, and when the stream closes. */
   onRoom: () => void = () => {};
 
-  /** `aliveMs`: how often he hears that nothing has changed. Throws OVERLOADED. */
+  /**
+   * `heartbeatMs` is the interval between heartbeats. Throws OVERLOADED if there are too many
+   * waiting requests.
+   */
   constructor(c: Context<Exchange>, parts: StreamParts, aliveMs = ALIVE_MS) {
     this.#out = c.env.outgoing as ServerResponse;
     this.#sink = this.#out;
@@ -111,12 +121,12 @@ export class EventStream {
     if (this.#line.destroyed) this.#close();
   }
 
-  /** When the first event goes, or rejects with why there is none. */
+  /** Resolves when the first event is sent, or rejects with the error that prevented it. */
   get answer(): Promise<Response> {
     return this.#begun;
   }
 
-  /** Aborts when the reader has gone, or was sent away. */
+  /** Aborts when the client disconnects or the server closes the stream. */
   get signal(): AbortSignal {
     return this.#over.signal;
   }
@@ -125,18 +135,21 @@ export class EventStream {
     return this.#isOver;
   }
 
-  /** What is written now would wait. */
+  /** Whether the send buffer is full, so that further writes would be queued. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** One event or several, each with its empty line; or a piece of one whose others follow as soon as there is room. */
+  /**
+   * Writes one or more events, each with its terminating blank line, or a chunk of an event whose
+   * remainder follows once the buffer drains.
+   */
   write(text: string | EncodedText): void {
     if (this.isOver) return;
     if (!this.#out.headersSent) this.#open();
     // An empty chunk would end the response.
     if (this.isOver || text === '') return;
-    // What comes now has an id of its own.
+    // Drop the pending ID, since the event being written has its own.
     this.#place = '';
     if (this.#sink.write(this.#framed(text))) return;
     if (!this.#isFull) {
@@ -147,19 +160,25 @@ export class EventStream {
     this.#owe(this.#sink.writableLength);
   }
 
-  /** He has been told everything up to there, and hears so with the next sign of life: it is where he goes on when he comes again. */
+  /**
+   * Records that the client has received everything up to `id`. The ID is sent with the next
+   * heartbeat, and the client resumes from it when it reconnects.
+   */
   place(id: string): void {
     this.#place = `id: ${id}\n`;
   }
 
-  /** For a service that holds back what he would not take. Past its bound when all clients together leave too much unread. */
+  /**
+   * Returns the unsent bytes, which the service uses for backpressure. The result is pushed over
+   * the limit when the member's total send buffer is exhausted.
+   */
   unsentBytes(): number {
     if (!this.#isFull) return 0;
     const isTooMuch = this.#parts.unread.share < this.#owed;
     return this.#sink.writableLength + (isTooMuch ? ATTACHMENT_UNSENT_BYTES_MAX : 0);
   }
 
-  /** Until he has taken what was written, or is gone. */
+  /** Resolves when the client has read what was written, or has disconnected. */
   async room(): Promise<void> {
     if (!this.#isFull || this.isOver) return;
     await new Promise<void>((resolve) => {
@@ -167,14 +186,17 @@ export class EventStream {
     });
   }
 
-  /** Nothing went wrong, and this is the last that he hears. */
+  /** Writes a final event and closes the stream normally. */
   end(last: string): void {
     if (this.isOver) return;
     this.write(last);
     this.#hangUp();
   }
 
-  /** Before the first event he gets a problem document, afterwards an event that says the same. */
+  /**
+   * Fails the stream: with a problem document before the first event, and with an equivalent
+   * `problem` event after it.
+   */
   fail(error: RollcallError): void {
     if (this.isOver) return;
     if (!this.#out.headersSent) {
@@ -205,7 +227,7 @@ export class EventStream {
     this.#framesChunks = this.#sink !== this.#out && this.#out.chunkedEncoding === true;
     this.#sink.on('drain', () => this.#drained());
     this.#begin(RESPONSE_ALREADY_SENT);
-    // Who asks for the headers alone has them.
+    // A HEAD request is complete once the headers are sent.
     if (this.#out.req.method === 'HEAD') this.#hangUp();
   }
 
@@ -223,7 +245,8 @@ export class EventStream {
       );
     if (hasEnded || access.era !== this.#era) return this.fail(askAgain());
     if (!this.#isFull) return this.write(`${this.#place}: alive\n\n`);
-    // Its connection may be read all the same, for the sake of others on it.
+    // Check for a stall here, because an HTTP/2 connection may still be read for other streams and
+    // never time out.
     const isStuck = ports.nowMs() - this.#fullSinceMs > HTTP_UNREAD_MS_MAX;
     if (isStuck && this.#parts.unread.share < this.#owed) this.#line.destroy();
   }

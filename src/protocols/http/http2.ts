@@ -1,6 +1,6 @@
 /**
- * HTTP/2, for clients that come with TLS: many requests on one connection, each on a stream of its own. They are answered by whoever
- * answers those of HTTP/1.1, and find here what that needs to know of them.
+ * HTTP/2 support for TLS clients, which multiplex many requests on one connection. The requests go
+ * to the same handler as HTTP/1.1 requests, and are adapted here to what it expects.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
@@ -49,7 +49,8 @@ export class Http2 {
 
   take(socket: Socket): void {
     if (socket.destroyed) return;
-    // By HTTP/1.1 whoever says no more may still read. Here he could not say that he has: he is gone.
+    // An HTTP/1.1 client that half-closes may still read. An HTTP/2 client could no longer send
+    // flow-control updates, so treat it as disconnected.
     socket.allowHalfOpen = false;
     this.#server.once('session', (session) => {
       this.#open.set(session, new SharedConnection(session, socket, this.#time));
@@ -58,7 +59,7 @@ export class Http2 {
     this.#server.emit('connection', socket);
   }
 
-  /** Requests under way may finish. */
+  /** Closes all sessions gracefully, letting in-flight requests finish. */
   close(): void {
     for (const session of this.#open.keys()) session.close();
   }
@@ -67,7 +68,10 @@ export class Http2 {
     for (const connection of this.#open.values()) connection.destroy();
   }
 
-  /** Whoever sends a hundred at once does not hold up others. */
+  /**
+   * Queues the request fairly by source address, so that a client sending a hundred at once does
+   * not delay others.
+   */
   #begin(request: Http2ServerRequest, response: Http2ServerResponse): void {
     const { stream } = request;
     const connection = this.#open.get(stream.session as ServerHttp2Session)!;
@@ -78,10 +82,11 @@ export class Http2 {
     });
     if (!hasOneName(request)) return stream.close(constants.NGHTTP2_PROTOCOL_ERROR);
     boundTime(request);
-    // The platform's own stands for the stream, and cannot be recognised from one request to the next.
+    // Expose the real socket. Node.js provides a per-stream proxy, which cannot identify the
+    // connection across requests.
     Object.defineProperty(request, 'socket', { value: connection.socket });
     this.#beginnings.add(connection.socket.remoteAddress ?? '', () => {
-      // Given up while it waited.
+      // The client cancelled the request while it was queued.
       if (stream.closed || stream.destroyed) return;
       const [incoming, outgoing] = [request, response] as unknown as Parameters<Answer>;
       void this.#answer(incoming, outgoing).then(() => this.#account(connection));
@@ -94,7 +99,10 @@ export class Http2 {
   }
 }
 
-/** One name for all who ask later, whichever of the two the client has used. False: it gave two that differ. */
+/**
+ * Sets the Host header from :authority, so that handlers need to read only one. Returns false if
+ * the client sent both and they differ.
+ */
 function hasOneName({ authority, headers, rawHeaders }: Http2ServerRequest): boolean {
   if (headers.host !== undefined) return headers.host === authority;
   headers.host = authority;
@@ -102,27 +110,27 @@ function hasOneName({ authority, headers, rawHeaders }: Http2ServerRequest): boo
   return true;
 }
 
-/** As long as a connection of HTTP/1.1 has for the same. */
+/** Applies the same idle and request timeouts to a stream as an HTTP/1.1 connection has. */
 function boundTime(request: Http2ServerRequest): void {
   const { stream, method } = request;
   const giveUp = (): void => stream.close(constants.NGHTTP2_CANCEL);
   stream.setTimeout(HTTP_UNREAD_MS_MAX);
   stream.on('timeout', giveUp);
-  // Nobody reads what comes with these.
+  // Discard the body, which no handler reads for these methods.
   if (method === 'GET' || method === 'HEAD') request.resume();
   if (stream.endAfterHeaders) return;
   const timer = setTimeout(giveUp, HTTP_REQUEST_MS_MAX);
   for (const end of ['end', 'close']) request.once(end, () => clearTimeout(timer));
 }
 
-/** It ends when nothing has been asked on it for a while. */
+/** One HTTP/2 connection and its streams. It closes after a period without requests. */
 class SharedConnection implements Reader {
   readonly socket: Socket;
   readonly #session: ServerHttp2Session;
   readonly #streams = new Set<ServerHttp2Stream>();
   readonly #clock: Clock;
   readonly #idle: NodeJS.Timeout;
-  /** When the second began in which so many requests were taken back. */
+  /** The start of the current one-second window for counting stream resets. */
   #secondMs = 0;
   #takenBackThen = 0;
 
@@ -134,7 +142,7 @@ class SharedConnection implements Reader {
     socket.once('close', () => clearTimeout(this.#idle));
   }
 
-  /** Of whole answers. Streams of events keep account of their own. */
+  /** The unsent bytes of completed responses. Event streams account for their own. */
   get writableLength(): number {
     let bytes = 0;
     for (const stream of this.#streams) if (stream.writableEnded) bytes += stream.writableLength;
@@ -159,7 +167,10 @@ class SharedConnection implements Reader {
     this.socket.destroy();
   }
 
-  /** Each costs the member more than its client: nobody has a reason to take back more in a second than he may have open. */
+  /**
+   * Protects against the HTTP/2 Rapid Reset attack. A reset costs the member more than the client,
+   * and no legitimate client resets more streams per second than it may have open.
+   */
   #takenBack(): void {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#secondMs > 1_000) {
@@ -169,7 +180,10 @@ class SharedConnection implements Reader {
     if (++this.#takenBackThen > HTTP_STREAMS_MAX) this.#session.destroy();
   }
 
-  /** Its client hears so first, and has as long again to take what is under way. */
+  /**
+   * Closes an idle connection. The client first gets a GOAWAY, and then one more idle period to
+   * read remaining data before the socket is destroyed.
+   */
   #leave(): void {
     if (this.#streams.size > 0) return;
     if (this.#session.closed) return this.destroy();

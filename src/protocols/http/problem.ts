@@ -1,11 +1,17 @@
-/** What went wrong, as a problem document (RFC 9457): for people, and with the code that all doors have for programs. */
+/**
+ * Converts errors to problem documents (RFC 9457), with a message for people and, for programs, the
+ * error code that all protocols share.
+ */
 import type { Context } from 'hono';
 import type { ErrorCode, FailureOutcome, RollcallError } from '../../model/errors.js';
 import { plainText } from '../../rpc/failure.js';
 
 type Status = 400 | 401 | 403 | 404 | 405 | 409 | 412 | 413 | 500 | 501 | 503;
 
-/** What is not here is a fault of the member. Values are the only nodes that are made here, so what exists already was to be new. */
+/**
+ * HTTP status for each error code; unlisted codes are server errors. NODE_EXISTS is 412 because it
+ * arises here only from a create-only write of a value.
+ */
 const STATUS: Partial<Record<ErrorCode, Status>> = {
   INVALID_ARGUMENT: 400,
   TOO_LARGE: 413,
@@ -36,7 +42,7 @@ const STATUS: Partial<Record<ErrorCode, Status>> = {
 
 const AGAIN = 'ask again in a moment, or another member';
 const ALLOW_HOST = 'see "Host names" in docs/operations/access-control.md';
-/** What to do, where the text does not say it itself. */
+/** Hints on what to do next, for errors whose message does not include one. */
 const REMEDIES: Partial<Record<ErrorCode, string>> = {
   INVALID_ARGUMENT: 'see what there is in /api/v1/openapi.json',
   TOO_LARGE: 'send less, or keep the data elsewhere and its place here',
@@ -85,7 +91,10 @@ export function problemOf(error: RollcallError, as?: Status): Problem {
   };
 }
 
-/** `as`: where the code alone does not say enough. */
+/**
+ * Responds with a problem document. `statusOverride` sets the HTTP status where the error code
+ * alone is not specific enough.
+ */
 export function problem(c: Context, error: RollcallError, as?: Status): Response {
   const body = problemOf(error, as);
   const headers: Record<string, string> = { 'content-type': 'application/problem+json' };

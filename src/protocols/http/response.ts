@@ -1,6 +1,6 @@
 /**
- * Answers written straight to their connection. The runtime would take the text of a Response there through a stream of its own, which
- * costs more than all else that is done for a request.
+ * Writes responses directly to the connection. Hono's Node.js adapter would pipe a Response through
+ * its own stream, which costs more than all other work for a request.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { Http2ServerRequest, type ServerHttp2Stream } from 'node:http2';
@@ -12,10 +12,13 @@ import type { Exchange } from './auth.js';
 
 type Asked = Context<Exchange>;
 
-/** One after the other, as one. */
+/** A response body. An array of chunks is sent concatenated. */
 type Body = string | Uint8Array | readonly (string | Uint8Array)[];
 
-/** Rejects with OVERLOADED when it is long, and clients leave too much unread. */
+/**
+ * Sends a response. Rejects with OVERLOADED if the body is large and the member's send buffer is
+ * full.
+ */
 export async function send(
   c: Asked,
   body: Body,
@@ -34,7 +37,7 @@ export async function send(
 
 const JSON_TYPE = { 'content-type': 'application/json' };
 
-/** Text is JSON already. */
+/** Sends a JSON response. A string is assumed to be JSON already. */
 export function sendJson(
   c: Asked,
   json: object | string,
@@ -44,7 +47,10 @@ export function sendJson(
   return send(c, text, { ...headers, ...JSON_TYPE });
 }
 
-/** What stands in a list has a line of its own: people read this, too, and `grep` finds one of many. */
+/**
+ * Serializes JSON with each element of a top-level array on its own line, so that it is readable
+ * and works with `grep`.
+ */
 function linesOf(json: object): string {
   const said = Object.entries(json).filter(([, value]) => value !== undefined);
   const fields = said.map(([name, value]) => {

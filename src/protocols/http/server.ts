@@ -1,4 +1,7 @@
-/** The HTTP door: health, metrics, the API and the page. Translation only: it answers from the service and the registry it was given. */
+/**
+ * The HTTP server: health checks, metrics, the REST API and the web UI. It only translates
+ * requests; all data comes from the member's service and its metrics registry.
+ */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
@@ -34,14 +37,15 @@ import { servePage } from './ui/files.js';
 import { serveSession } from './ui/login.js';
 import { serveViews } from './ui/routes.js';
 
-/** A slow or silent client may not hold a connection for longer. */
+/** How long a slow or idle client may take to send its request headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
 const CHECK_MS = 2_000;
 
 export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
   const room = new Room(context.service);
   const { app, close: endWaiting } = createRoutes(context, room);
-  // The Request and Response of the process stay its own: a member may live in a program of users.
+  // Do not replace the global Request and Response, because a member may run inside a user's
+  // application.
   const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
   const answer = (request: IncomingMessage, response: ServerResponse) => {
     request.url = withoutPrefix(request.url!);
@@ -71,14 +75,17 @@ export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
 const OWN = /^\/(ui|api\/v1)([/?]|$)/;
 const PREFIX = /^\/.*?(?=\/(ui|api\/v1)([/?]|$))/;
 
-/** A proxy may show the page at any place, and leave it to us to take that off. */
+/**
+ * Strips the path prefix of a reverse proxy, which may serve the web UI under any path without
+ * removing it.
+ */
 export function withoutPrefix(url: string): string {
   return OWN.test(url) ? url : url.replace(PREFIX, '');
 }
 
-/** Who is behind a connection, for when it asks for more than a probe does. */
+/** The client behind each connection, needed for any request other than a health probe. */
 const guests = new WeakMap<Socket, Guest>();
-/** Without TLS, and not counted yet. */
+/** Plaintext connections that have not been counted in metrics yet. */
 const plain = new WeakSet<Socket>();
 
 interface Speakers {
@@ -86,7 +93,10 @@ interface Speakers {
   readonly http2: Http2;
 }
 
-/** HTTP is spoken on each connection once it is known whether it has TLS, and which HTTP its client wants. */
+/**
+ * Hands each connection to the HTTP/1.1 or HTTP/2 server, once TLS has been detected and the
+ * protocol negotiated.
+ */
 function letIn(
   { server, http2 }: Speakers,
   { tls, logger, time }: DoorContext,
@@ -114,7 +124,10 @@ function letIn(
   return entrance;
 }
 
-/** What to begin with, for whoever asks: he knows the member by the address that he has used. */
+/**
+ * Returns the getting-started text served at /. Its examples use the address at which the client
+ * reached the member.
+ */
 function guide(c: Context): string {
   const at = addressIn(c.req.url);
   return `This is a member of a Rollcall cluster: it knows who is there. Ask it:
@@ -129,7 +142,7 @@ ${at}/ui/ is for browsers, /metrics for Prometheus, /livez and /readyz are for p
 `;
 }
 
-/** Exposed for tests, which need no port. */
+/** Creates the HTTP routes. Exported so that tests can use them without opening a port. */
 export function createRoutes(
   context: Omit<DoorContext, 'listen'>,
   room?: Room,
@@ -139,7 +152,8 @@ export function createRoutes(
   const app = new Hono<Exchange>();
   const fault = faultsTo(context.logger);
   app.onError((error, c) => problem(c, isRollcallError(error) ? error : fault(error)));
-  // Whoever asks whether a member lives may have no certificate, and learns nothing else.
+  // Health probes need no authentication: they may have no certificate, and they reveal nothing
+  // else.
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
     const { hasQuorum, isQuarantined, isCorrupt } = service.status();
@@ -178,11 +192,14 @@ export function createRoutes(
   };
 }
 
-/** Names that addresses lose, with the one before them: another place would be read, or deleted. */
+/**
+ * Matches "." and ".." path segments. URL normalization removes them, so the request would read or
+ * delete a different path.
+ */
 const DOTS = /^[^?]*\/(\.|%2e){1,2}([/?]|$)/i;
 const NO_DOTS = 'a name in the address must not be "." or ".."';
 
-/** Who asks, before anything else than a probe is answered. */
+/** Creates the middleware that authenticates and admits every request other than health probes. */
 function letting(
   context: Omit<DoorContext, 'listen'>,
   visitors: Visitors,
@@ -200,7 +217,7 @@ function letting(
     const { problem: unwelcome, proven = [] } = guests.get(socket) ?? {};
     const answer = isForMetrics ? refusal : problem;
     if (DOTS.test(request.url!)) return answer(c, invalid(NO_DOTS));
-    // No token would help him.
+    // The connection was rejected on admission, so no token can help.
     if (unwelcome !== undefined) return answer(c, new RollcallError('DENIED', unwelcome.message));
     const visitor = await visitors.identify(request, proven);
     if (visitor instanceof RollcallError) return answer(c, visitor);
@@ -215,14 +232,17 @@ function letting(
   };
 }
 
-/** Somebody may have been given a role at another member a moment ago. */
+/**
+ * Returns whether the client has no role. It catches up first, because the client may have just
+ * been granted one through another member.
+ */
 async function isUnknown({ access }: Service, { identities }: Visitor): Promise<boolean> {
   if (access.isStranger(identities))
     await new Promise<void>((resolve) => access.whenCertain(resolve));
   return access.isStranger(identities);
 }
 
-/** For people, and Prometheus, which shows them what it was told. */
+/** Responds with a plain-text error, which Prometheus displays to its users as it is. */
 function refusal(c: Context, error: RollcallError): Response {
   const text = `${plainText(error)}\n`;
   if (error.code !== 'UNAUTHENTICATED') return c.text(text, error.retryable ? 503 : 403);
@@ -231,7 +251,10 @@ function refusal(c: Context, error: RollcallError): Response {
 
 const HOW = 'show a token, as "authorization: Bearer rct_…", of a role that may "read *"';
 
-/** The metrics name every service: whoever may read `*` may read them. */
+/**
+ * Returns an error unless the client may read `*`. Metrics require this because they name every
+ * service.
+ */
 function readerProblem(
   { access }: Service,
   { identities, hasProof }: Visitor,
@@ -252,7 +275,10 @@ async function listen(server: Server, at: string): Promise<string> {
   return formatHostPort(host, port);
 }
 
-/** Requests under way may finish; whoever is still there after the time given is cut off. */
+/**
+ * Lets in-flight requests finish, then destroys the connections that are still open after
+ * `withinMs`.
+ */
 async function close({ server, http2 }: Speakers, withinMs: number, time: Time): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();

@@ -9,7 +9,7 @@ import { UI_SESSION_IDLE_MS_MAX, UI_SESSION_MS_MAX, UI_SESSIONS_MAX } from '../.
 
 const SECRET_BYTES = 32;
 
-/** Both are needed to find a session. */
+/** The two secrets of a web UI session. Both are needed to look it up. */
 export interface SessionSecrets {
   /** The value of the HttpOnly cookie. */
   readonly cookie: string;
@@ -20,7 +20,7 @@ export interface SessionSecrets {
 export interface UiSession {
   /** The token, in the form of an Authorization header. */
   readonly authorization: string;
-  /** Restarts the idle timeout. Returns false if the session has ended. */
+  /** Restarts the idle timeout. Returns false if the session has expired or been closed. */
   touch(): boolean;
   close(): void;
 }
@@ -34,7 +34,10 @@ interface Entry {
 
 export class UiSessions {
   readonly #clock: Pick<Clock, 'nowMs'>;
-  /** By the hash of their secrets, so that the time of a lookup reveals nothing about them. */
+  /**
+   * The sessions, keyed by the hash of their secrets, so that lookup timing reveals nothing about
+   * them.
+   */
   readonly #entries = new Map<string, Entry>();
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
@@ -56,7 +59,7 @@ export class UiSessions {
     return secrets;
   }
 
-  /** Returns the session unless it has ended, and restarts its idle timeout. */
+  /** Returns the session unless it has expired or been closed, and restarts its idle timeout. */
   find(secrets: SessionSecrets): UiSession | undefined {
     const id = hashSecrets(secrets);
     return this.#touch(id) ? this.#entries.get(id)!.session : undefined;
@@ -78,7 +81,10 @@ export class UiSessions {
     return nowMs - usedMs >= UI_SESSION_IDLE_MS_MAX || nowMs - openedMs >= UI_SESSION_MS_MAX;
   }
 
-  /** A full table evicts the least recently used session of the principal that has the most. */
+  /**
+   * Removes expired sessions. If the table is still full, evicts the least recently used session of
+   * the principal that has the most.
+   */
   #makeRoom(): void {
     const counts = new Tally();
     for (const entry of this.#entries.values()) {

@@ -1,6 +1,7 @@
 /**
- * The door itself, without its listener: what all connections share, the nodes that clients look for, and the
- * end of all. Whoever has a socket, or what stands for one, comes in here.
+ * Creates ZooKeeper connections, independently of the listener. It owns the state that all
+ * connections share, creates the reserved nodes that clients expect, and closes everything on
+ * shutdown. It accepts any socket or socket-like transport.
  */
 import { faultsTo } from '../../api/fault-isolation.js';
 import type { Unnumbered } from '../../api/local-client.js';
@@ -53,7 +54,7 @@ export class ZooKeeperDoor {
     };
   }
 
-  /** It can be reached. */
+  /** Starts the adapter's background work, once the listener is accepting connections. */
   begin(): void {
     this.#context.metrics.door('zookeeper', () => countOpen(this.#context));
     this.#stopEnsuring = ensureReservedNodes(this.#context);
@@ -64,7 +65,7 @@ export class ZooKeeperDoor {
     return new ZooKeeperConnection(this.#context, wire);
   }
 
-  /** Every client goes elsewhere. */
+  /** Closes every connection, so that its client moves to another member. */
   endAll(): void {
     for (const connection of [...this.#context.connections]) connection.end();
   }
@@ -82,7 +83,7 @@ function countOpen({ connections }: ZooKeeperContext) {
   return { connections: connections.size, watches };
 }
 
-/** A leader stands behind the member, and the member can follow. */
+/** Returns whether the member has a leader with a quorum and is healthy enough to follow it. */
 function isLed({ hasQuorum, isCorrupt, self }: ServiceStatus): boolean {
   return hasQuorum && !isCorrupt && self.disk === 'ok';
 }
@@ -95,7 +96,11 @@ const LOOK: Unnumbered<Request> = {
   minRevision: NO_INDEX,
 };
 
-/** Nodes like any other, which the first member that opens this door makes. Tries until they are there; what it gives ends the trying. */
+/**
+ * Ensures that ZooKeeper's reserved nodes exist. They are ordinary nodes, created by the first
+ * member that starts this adapter. Retries until they exist, and returns a function that stops the
+ * retries.
+ */
 function ensureReservedNodes(context: ZooKeeperContext): Cancel {
   let isOver = false;
   let cancel: Cancel = () => {};
@@ -113,7 +118,7 @@ function ensureReservedNodes(context: ZooKeeperContext): Cancel {
   };
 }
 
-/** undefined: nobody can tell now. */
+/** Returns the reserved paths that do not exist, or undefined if the read failed. */
 function missingIn(looked: Answered | undefined): readonly string[] | undefined {
   if (looked?.type !== 'answer' || looked.answer.type !== 'several') return undefined;
   const { answers } = looked.answer;
@@ -123,7 +128,10 @@ function missingIn(looked: Answered | undefined): readonly string[] | undefined 
   });
 }
 
-/** What the ensemble is, is not for clients to write. */
+/**
+ * Builds the request that creates a reserved node. Clients may not write /zookeeper/config, which
+ * describes the ensemble.
+ */
 function creation(path: string): Unnumbered<Request> {
   const readers = [{ scheme: 'world', id: 'anyone', permissions: READ }];
   const acl = path === '/zookeeper/config' ? readers : [];

@@ -1,7 +1,8 @@
 /**
- * One client's connection, from its first byte to its last: a word for operators, or a session. A chunk of the
- * socket makes one batch for the service, and all that a turn has for the client leaves as one write. Whatever
- * ZooKeeper has no answer for ends the connection: its client comes back.
+ * One ZooKeeper client connection, which carries either a four-letter word or a session. Each chunk
+ * read from the socket becomes one batch for the service, and all output of an event-loop iteration
+ * is sent as one write. Any error that ZooKeeper's protocol cannot express closes the connection,
+ * and the client reconnects.
  */
 import { encodeBody } from '../../codec/command.js';
 import type { Cancel } from '../../lib/environment.js';
@@ -25,23 +26,29 @@ import { prepareNames } from './jute/replies.js';
 import { decodeConnect } from './jute/requests.js';
 import { Conversation } from './request-processor.js';
 
-/** The socket, or what stands for one. */
+/** A client's socket, or a substitute for one. */
 export interface Wire {
-  /** Of the machine on the other side, and with its port. */
+  /** The client's IP address. `peer` is the same address with the port. */
   readonly address: string;
-  /** What else the client has proven to be, as access lists have it: "x509:CN=web". */
+  /**
+   * The client's authenticated identities other than its address, in ACL format, such as
+   * "x509:CN=web".
+   */
   readonly proven: readonly string[];
   readonly peer: string;
   readonly localPort: number;
   write(bytes: Uint8Array): void;
-  /** Written, and not yet taken by the kernel. */
+  /** Returns the number of bytes written but not yet accepted by the kernel. */
   unsentBytes(): number;
-  /** Nothing is received until `resume`. */
+  /** Stops receiving data until `resume` is called. */
   pause(): void;
   resume(): void;
-  /** Closes it when what was written has left. */
+  /** Closes the connection after the written data has been sent. */
   end(): void;
-  /** Its client may do something here: it stays when others want its place. False: he has too many. */
+  /**
+   * Marks the client as authorized, which protects its connection from eviction. Returns false if
+   * the client has too many connections.
+   */
   keep(identities: readonly string[]): boolean;
 }
 
@@ -50,7 +57,10 @@ function isPrepared(delivery: Delivery): boolean {
   return prepareNames(delivery.answer.names);
 }
 
-/** Of a request that nobody waits for; those of clients are above 0, those of watches below. */
+/**
+ * The ID for a request whose response is ignored. Client requests have positive IDs and watches
+ * have negative ones.
+ */
 const UNUSED_ID = 0;
 /** A connection that has sent no request by then is closed. */
 const GREETING_MS = 10_000;
@@ -65,18 +75,21 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   #handshake: Handshake | undefined;
   #client: AcceptedClient | undefined;
   #conversation: Conversation | undefined;
-  /** Nothing more is to be heard or said. */
+  /** Whether the connection should close, so that nothing more is read or sent. */
   #isOver = false;
   #hasLeft = false;
-  /** Not all that was received is taken. */
+  /** Whether received data is waiting to be processed. */
   #isHeld = false;
   #isPaused = false;
   #isDue = false;
-  /** Its client could do something here, at some time: it stays when others want its place. */
+  /**
+   * Whether the client has been authorized at some point, which protects the connection from
+   * eviction.
+   */
   #isKept = false;
-  /** They wait for an answer before them. */
+  /** Deliveries that wait behind a response that is still being encoded. */
   #unheard: Delivery[] = [];
-  /** To a word; then it ends. */
+  /** Writes the response to a four-letter word, after which the connection closes. */
   #telling: Telling | undefined;
   readonly #counts = new Counts();
 
@@ -143,7 +156,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#leave('peerClosed');
   }
 
-  /** The member's own doing: its client goes elsewhere. */
+  /** Closes the connection from the server side, so that the client moves to another member. */
   end(): void {
     this.#isOver = true;
     this.#settle();
@@ -176,7 +189,10 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#settle();
   }
 
-  /** A long list takes several turns to write; whatever comes behind it waits. */
+  /**
+   * Defers the remaining deliveries. A long child list takes several event-loop iterations to
+   * encode, and later deliveries must wait behind it.
+   */
   #hearLater(rest: Delivery[]): void {
     this.#unheard = rest;
     this.#context.ports.defer(() => {
@@ -197,11 +213,13 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
         this.#isOver = isReader;
         return;
       case 'sessionEnded':
-        // By its own word: the answer to that ends the connection.
+        // If the client closed the session itself, the response to that request closes the
+        // connection.
         this.#isOver = delivery.cause !== 'closed';
         return;
       case 'snapshot':
-        // It was too slow for the history. When it comes back it says what it has seen.
+        // The client fell behind the event history. When it reconnects, it reports the last zxid it
+        // saw.
         this.#isOver = true;
         return;
       case 'bookmark':
@@ -219,7 +237,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     if (client !== 'ending') this.#letIn(client);
   }
 
-  /** Takes what was received, as far as the client may go on. */
+  /** Processes received frames for as long as the client is allowed to continue. */
   #advance(): void {
     if (this.#isOver) return;
     try {
@@ -262,7 +280,8 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     if (connect === undefined) return;
     this.#isHeld = true;
     const identity = new Identity(this.#wire);
-    // These clients say who they are once they have a session, so the door opens it for them.
+    // ZooKeeper clients authenticate only after they have a session, so the member opens it under
+    // its own identity.
     const identities = [MEMBER_ITSELF, ...identity.names];
     const greeter = { identities, ordered: true, hidesSuspects: true };
     this.#attachment = this.#context.service.attach(greeter, this);
@@ -281,11 +300,15 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#conversation.mayGoOnNow = () => this.#advance();
   }
 
-  /** He may do something here, as everybody may where no rules are enforced. */
+  /**
+   * Protects the connection from eviction once its client has a role. Every client has one while
+   * access rules are not enforced.
+   */
   #keepIfKnown(): void {
     if (this.#isStranger(this.#client!)) return;
     if (!this.#wire.keep(this.#client!.identity.names)) {
-      // Its protocol has no word for that: its client tries another member.
+      // ZooKeeper's protocol has no error for too many connections, so just close. The client tries
+      // another member.
       this.#isOver = true;
       return;
     }
@@ -293,7 +316,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#frames.allow(ZOOKEEPER_FRAME_BYTES_MAX);
   }
 
-  /** Rules are enforced, and he has no role, or none yet. */
+  /** Returns whether access rules are enforced and the client has no role, or none yet. */
   #isStranger({ identity }: AcceptedClient): boolean {
     return this.#context.service.access.isStranger(identity.names);
   }
@@ -319,14 +342,20 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     return answerWord(word, await gather(this.#context, { word, port })) ?? [];
   }
 
-  /** Most tell of other clients, and of what they watch. */
+  /**
+   * Returns whether the client may run a four-letter word. Most need the `operate` permission,
+   * because they reveal other clients and their watches.
+   */
   #mayAsk(word: string): boolean {
     if (isForAnybody(word)) return true;
     const { names } = new Identity(this.#wire);
     return this.#context.service.access.problem(names, 'operate', ROOT) === undefined;
   }
 
-  /** In a turn of its own: the service must not be called from its own deliveries. */
+  /**
+   * Schedules further processing in a later event-loop iteration, because the service must not be
+   * called from its own deliveries.
+   */
   #goOn(): void {
     const conversation = this.#conversation;
     if (this.#isOver || this.#isDue || conversation === undefined) return;
@@ -338,7 +367,10 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     });
   }
 
-  /** Says what there is to say, and listens on as long as that is heard. */
+  /**
+   * Writes pending output, then closes the connection or continues reading, subject to
+   * backpressure.
+   */
   #settle(): void {
     const { writer, counts } = this.#context;
     this.#counts.sent += writer.frames;
@@ -357,7 +389,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     else this.#wire.resume();
   }
 
-  /** What was written last may be half a frame. */
+  /**
+   * Handles an internal error. Pending output is discarded, because it may end in a partial frame.
+   */
   #fail(error: unknown): void {
     this.#context.writer.takeAll();
     this.#context.fault(error);
@@ -380,8 +414,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   }
 
   /**
-   * Anybody may open a session here, to say who he is. That of a client who never did is closed. One that was at work before
-   * rules were enforced stays: its client comes back, and services depend on it.
+   * Closes a new session whose client never authenticated, since anyone may open one in order to
+   * authenticate. A session that was in use before access rules were enforced is kept: its client
+   * reconnects, and services depend on it.
    */
   #endUnused(): void {
     const client = this.#client;

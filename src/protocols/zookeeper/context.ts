@@ -1,4 +1,4 @@
-/** What the connections of this door share. */
+/** State shared by all connections of the ZooKeeper adapter. */
 import type { CallContext } from '../../api/fault-isolation.js';
 import type { Cancel } from '../../lib/environment.js';
 import type { Revision } from '../../model/ids.js';
@@ -9,13 +9,16 @@ import type { ConnectionFacts, LastAnswer, Latency, WatcherFacts } from './four-
 import type { Passwords } from './identity.js';
 import type { ReplyWriter } from './jute/replies.js';
 
-/** A connection, as the whole door sees it. */
+/** The parts of a connection that the rest of the adapter uses. */
 export interface OpenConnection {
   readonly facts: ConnectionFacts;
   readonly watchCount: number;
   readonly watcher: WatcherFacts;
   resetCounts(): void;
-  /** The data of these nodes is another now, though the tree is the same. */
+  /**
+   * Fires the watches on nodes whose data has changed as clients see it, although the tree itself
+   * has not.
+   */
   shownAnew(paths: readonly string[], revision: Revision): void;
   end(): void;
 }
@@ -23,20 +26,26 @@ export interface OpenConnection {
 export interface ZooKeeperContext extends CallContext {
   readonly metrics: DoorMetrics;
   readonly ports: Ports;
-  /** Whoever asks for more gets this. */
+  /** Maximum session timeout. A client that requests more gets this value. */
   readonly sessionTimeoutMsMax: number;
   readonly counts: Counts;
   readonly doubts: Doubts;
   readonly passwords: Passwords;
   readonly enabled: Pick<Enabled, 'shown'>;
   readonly connections: Set<OpenConnection>;
-  /** Of whoever is told something at the moment: what is written is taken before the next. */
+  /**
+   * The output buffer shared by all connections. Each connection takes what it has written before
+   * the next one uses it.
+   */
   readonly writer: ReplyWriter;
 }
 
-/** What went through this door, or one connection, since the start or since an operator asked to begin anew. */
+/**
+ * Traffic counters of the adapter or of one connection, since startup or the last reset by an
+ * operator.
+ */
 export class Counts {
-  /** Frames. */
+  /** The number of frames received. */
   received = 0;
   sent = 0;
   #answers = 0;
@@ -51,10 +60,10 @@ export class Counts {
     if (ms > this.#maxMs) this.#maxMs = ms;
   }
 
-  /** The latest answer: to what, and when. */
+  /** The operation and timing of the most recent response. */
   last: LastAnswer | undefined;
 
-  /** Whole milliseconds but for the average, as ZooKeeper counts. */
+  /** The response latency. As in ZooKeeper, the minimum and maximum are whole milliseconds. */
   get latency(): Latency {
     if (this.#answers === 0) return { min: 0, average: 0, max: 0 };
     const average = this.#totalMs / this.#answers;
@@ -72,15 +81,17 @@ export class Counts {
 }
 
 /**
- * Added to the age at which a member doubts its leader: a client that loses its connection loses its locks or
- * stops its work, so a machine that was only busy for two seconds must not cost it one. ZooKeeper takes ten.
+ * Extra time, after a member reports itself stale, before its connections are closed. A client that
+ * loses its connection loses its locks or stops working, so a machine that was merely busy for two
+ * seconds must not cause that. ZooKeeper waits ten seconds.
  */
 const LOOK_MS = 1_500;
 
 /**
- * Connections that were told that no leader stands behind this member. Their clients are better off elsewhere, but a member that only
- * stood still has to hear its leader first: they are sent away when nothing has changed a moment later. One that reads slowly may learn
- * late that all is well, and stays meanwhile.
+ * Closes connections while this member has no confirmed leader, so that their clients move
+ * elsewhere. It waits briefly first, because a member that was only paused needs time to hear from
+ * its leader. A slow connection may learn late that the member has recovered; it stays open in the
+ * meantime.
  */
 export class Doubts {
   readonly #isLed: () => boolean;
@@ -98,7 +109,7 @@ export class Doubts {
     this.#cancel ??= this.#ports.after(LOOK_MS, () => this.#look());
   }
 
-  /** It was told that all is well, or is over. */
+  /** Removes a connection that is live again or has closed. */
   delete(connection: Pick<OpenConnection, 'end'>): void {
     this.#doubted.delete(connection);
     if (this.#doubted.size > 0) return;

@@ -1,11 +1,13 @@
 /**
  * Sets `enabled: false` in the nodes of instances that must not receive traffic, because clients
- * that read those nodes, such as Curator, know no other rule. That covers an operator's drain and
- * what `catalog/routing.ts` leaves out. The tree keeps what each server reported, and its own session
- * reads that, because it may register again with what it reads.
+ * that read those nodes, such as Curator, honor no other signal. This covers instances drained by
+ * an operator and those that `catalog/routing.ts` excludes. The tree keeps the data that each
+ * server wrote, and the server's own session reads that unchanged, because it may register again
+ * with what it reads.
  *
- * One watch of the catalog finds the services in which routing can disable an instance: those with
- * a split, an instance of weight 0, or a restored one. Only these are decoded and kept in memory.
+ * One watch on the catalog finds the services in which routing can disable an instance: those with
+ * a split, an instance of weight 0, or a restored instance. Only these are decoded and kept in
+ * memory.
  */
 import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { refusalIn } from '../../api/operation.js';
@@ -22,7 +24,7 @@ import type { Answer } from '../../server/query.js';
 import type { Attachment, Delivery, WatchScope } from '../../server/service.js';
 import { isConditional, ServiceRouting } from './service-routing.js';
 
-/** Called when clients read other data at these paths, although the tree is unchanged. */
+/** Called when the data that clients read at these paths has changed, although the tree has not. */
 type Notify = (paths: readonly string[], revision: Revision) => void;
 
 type Update = Extract<Delivery, { readonly type: 'snapshot' | 'events' }>;
@@ -31,13 +33,16 @@ type Update = Extract<Delivery, { readonly type: 'snapshot' | 'events' }>;
 class TrackedService {
   readonly path: string;
   readonly routing = new ServiceRouting();
-  /** The id of the watch of its instances; 0: none. */
+  /** The ID of the watch on the service's instances, or 0 if there is none. */
   watch = 0;
-  /** `routing` has all of its instances. */
+  /** Whether `routing` has all of the service's instances. */
   isLoaded = false;
-  /** A client has read an instance that the rule was not yet applied to. */
+  /** Whether a client read one of the instances before routing was applied to it. */
   wasReadEarly = false;
-  /** The least `mzxid` of its instances: caches ignore a node whose `mzxid` is unchanged. */
+  /**
+   * The minimum `mzxid` reported for the service's instances. It is raised on routing changes,
+   * because client caches ignore a node whose `mzxid` is unchanged.
+   */
   changed = 0;
   cancelRelease: Cancel | undefined;
 
@@ -48,9 +53,14 @@ class TrackedService {
 
 const CATALOG_WATCH = 1;
 const RETRY_MS = 250;
-/** A rollout that starts each instance at weight 0 must not load the service once for each. */
+/**
+ * How long a service stays loaded after it no longer needs routing, so that a rollout that starts
+ * each instance at weight 0 does not reload it every time.
+ */
 const RELEASE_AFTER_MS = 60_000;
-/** Spares parsing the JSON of the instances that `isConditional` would reject. */
+/**
+ * A cheap pre-filter that avoids parsing the JSON of instances that `isConditional` would reject.
+ */
 const MAY_BE_CONDITIONAL = /"weight"\s*:\s*-?0|"suspect"\s*:\s*true/;
 
 export class Enabled implements CallSink {
@@ -72,7 +82,8 @@ export class Enabled implements CallSink {
     const party = { identities: [MEMBER_ITSELF], ordered: false, isInternal: true };
     this.#attachment = attachContained(this.#context, party, this);
     this.#watch(CATALOG_WATCH, SERVICES_ROOT, 'subtree');
-    // After a failure, these may have disabled instances that no longer need to be.
+    // After a watch failure, reload the tracked services: they may have disabled instances that
+    // should be enabled again.
     for (const path of this.#byPath.keys()) this.#track(path);
   }
 
@@ -82,7 +93,7 @@ export class Enabled implements CallSink {
     this.#attachment?.close('local');
   }
 
-  /** The response about the node at `path` for the client of this session. */
+  /** Returns the result of reading the node at `path`, adjusted for the client of this session. */
   shown(path: string, answer: Answer, session: SessionId): Answer {
     const service = this.#byPath.size === 0 ? undefined : this.#byPath.get(parentPath(path) ?? '');
     const changed = service?.changed ?? 0;
@@ -162,7 +173,7 @@ export class Enabled implements CallSink {
   #apply(service: TrackedService, revision: Revision): void {
     if (!service.isLoaded) return;
     const paths = service.routing.update();
-    // An early reader may have cached other data under this very revision.
+    // A client that read early may have cached different data under this same revision.
     const changed = service.wasReadEarly ? revision + 1 : revision;
     service.wasReadEarly = false;
     this.#scheduleRelease(service);
@@ -188,7 +199,7 @@ export class Enabled implements CallSink {
     const watch = ++this.#lastWatch;
     service.watch = watch;
     this.#byWatch.set(watch, service);
-    // A sink must not call back.
+    // Deferred because a sink must not call back into its attachment.
     this.#context.ports.defer(() => {
       if (service.watch === watch) this.#watch(watch, path, 'children');
     });
@@ -214,7 +225,7 @@ export class Enabled implements CallSink {
   }
 }
 
-/** Paths with their nodes; undefined for a node that was deleted. */
+/** Returns each changed path with its node, or with undefined if the node was deleted. */
 function changesIn(update: Update): (readonly [string, TreeNode | undefined])[] {
   if (update.type === 'snapshot') return update.nodes.map((node) => [node.path, node]);
   const { events } = update.batch;
@@ -233,7 +244,10 @@ function notBefore(stat: NodeStat, revision: number): NodeStat {
   return { ...stat, modifyRevision: asRevision(Math.max(stat.modifyRevision, revision)) };
 }
 
-/** Callers take a node that shows the same revision for the same. So it never shows the one that it has when the override is lifted. */
+/**
+ * Returns the node as a drained instance. Clients treat the same revision as the same data, so it
+ * never reports the revision that the node will have when the override is removed.
+ */
 function drained(node: TreeNode, { revision }: Override): TreeNode {
   const { stat } = node;
   const modifyRevision = asRevision(Math.max(revision, stat.modifyRevision - 1));

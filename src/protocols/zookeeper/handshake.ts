@@ -1,7 +1,8 @@
 /**
- * The first exchange of a connection: a new session, one that goes on here, or one that is over. A session is
- * known by its id and a password of 16 random bytes, of which the cluster keeps the hash. Zxids are never compared
- * across clusters: what a client has seen counts for the session in which it saw it, and for nobody else.
+ * The ZooKeeper connect handshake, which opens a new session, resumes an existing one, or reports
+ * it as expired. A session is identified by its ID and a 16-byte random password, of which the
+ * cluster stores only the hash. Zxids are never compared across clusters: a client's last seen zxid
+ * is valid only for the session in which it saw it.
  */
 import { createHash } from 'node:crypto';
 import { encodeBody } from '../../codec/command.js';
@@ -21,21 +22,27 @@ import type { ConnectRequest } from './jute/messages.js';
 
 export interface AcceptedClient {
   readonly identity: Identity;
-  /** NO_SESSION for one who only reads. */
+  /** The session ID, or NO_SESSION for a read-only client. */
   readonly session: SessionId;
-  /** It was opened for him. */
+  /** Whether the session was opened by this handshake. */
   readonly isNew: boolean;
   readonly timeoutMs: number;
-  /** The last request of its session that was applied. */
+  /** The sequence number of the session's last applied request. */
   readonly lastSeq: number;
   readonly lastZxidSeen: Revision;
-  /** It has no session, because there is no leader: it may only read. */
+  /**
+   * Whether the client is in read-only mode: there is no leader, so it has no session and may only
+   * read.
+   */
   readonly isReadOnly: boolean;
 }
 
 const PASSWORD_BYTES = 16;
 const NO_PASSWORD = new Uint8Array(PASSWORD_BYTES);
-/** Then a client that has a session tries another member: this one may be far behind. */
+/**
+ * The timeout for resuming a session. After it the client tries another member, since this one may
+ * be far behind.
+ */
 const RESUME_MS = 1_000;
 
 export class Handshake {
@@ -53,7 +60,10 @@ export class Handshake {
     this.#password = isNew ? context.ports.entropy(PASSWORD_BYTES) : connect.password;
   }
 
-  /** Asks for the session. A client that may do without one is let in at once when nobody can give it. */
+  /**
+   * Requests the session. If there is no quorum and the client allows read-only mode, it is
+   * accepted immediately without one.
+   */
   begin(attachment: Attachment): AcceptedClient | undefined {
     this.#attachment = attachment;
     const { isReadOnly, session } = this.#connect;
@@ -74,9 +84,11 @@ export class Handshake {
   }
 
   /**
-   * undefined: that was all. Nothing is said to a client that should try another member. A member that was behind has
-   * caught up when it applies the attachment, which came after all that anybody can have seen here by then: a
-   * session whose client has seen more did not see it here, and is ended, since nobody knows what it relies on.
+   * Handles the result of opening or resuming the session. Returns undefined if the connection
+   * should close; a client that should try another member gets no response. A lagging member has
+   * caught up once it applies the attach entry, which is later than anything a client can have seen
+   * in this cluster. So a client with a higher zxid saw it in another cluster, and its session is
+   * closed ('ending'), because its assumptions are unknown.
    */
   answered(delivery: Delivery): AcceptedClient | 'ending' | undefined {
     if (delivery.type !== 'outcome') return undefined;
@@ -100,7 +112,7 @@ export class Handshake {
   ): AcceptedClient {
     const { session, timeoutMs, lastSeq } = given;
     this.#tell(session, timeoutMs, this.#password, isReadOnly);
-    // Without a session of this cluster nobody can say what it is that a client has seen.
+    // Ignore the last seen zxid of a new session, since it may come from another cluster.
     const isNew = this.#connect.session === 0 && !isReadOnly;
     const lastZxidSeen = isNew ? NO_INDEX : asRevision(this.#connect.lastZxidSeen);
     const identity = this.#identity;
@@ -108,7 +120,7 @@ export class Handshake {
   }
 
   #tell(session: SessionId, timeoutMs: number, password: Uint8Array, isReadOnly: boolean): void {
-    // Who does not send the field cannot read it.
+    // An older client that does not send the read-only field cannot parse it in the response.
     const shown = this.#connect.isReadOnly === undefined ? undefined : isReadOnly;
     this.#context.writer.connected({ timeoutMs, session, password, isReadOnly: shown });
   }

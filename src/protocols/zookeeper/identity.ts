@@ -1,6 +1,7 @@
 /**
- * Who is behind a connection, as access lists know it: an address, and whatever the client has proven since.
- * Every user and password is somebody, as in ZooKeeper: it is the lists that say who matters.
+ * The identities of a ZooKeeper connection for ACL checks: its address, plus any credentials the
+ * client has presented. As in ZooKeeper, any user and password form a valid identity; the ACLs
+ * decide whether it grants anything.
  */
 import { createHash } from 'node:crypto';
 import { identitiesProblem } from '../../codec/command.js';
@@ -12,14 +13,17 @@ import type { ZooKeeperRequest } from './jute/messages.js';
 
 type AuthRequest = Extract<ZooKeeperRequest, { readonly type: 'auth' }>;
 
-/** No identity: those have a scheme. */
+/**
+ * The result of a rejected authentication. It cannot be confused with an identity, which always has
+ * a scheme.
+ */
 export const REFUSED = 'refused';
 
 export class Identity {
   readonly address: string;
   #names: readonly string[];
 
-  /** `proven`: by a certificate. */
+  /** `certificateIdentities` are the identities from the client's TLS certificate. */
   constructor({
     address,
     proven,
@@ -28,12 +32,15 @@ export class Identity {
     this.#names = [`ip:${address}`, ...proven];
   }
 
-  /** "scheme:id" each. */
+  /** The connection's identities, each in the form "scheme:id". */
   get names(): readonly string[] {
     return this.#names;
   }
 
-  /** The identity that is his from now on, or 'refused'. Undefined: nothing is new. */
+  /**
+   * Handles an auth request. Returns the added identity, `REFUSED`, or undefined if the request
+   * adds nothing.
+   */
   prove({ scheme, credential }: AuthRequest): string | undefined {
     if (scheme === 'ip') return undefined;
     if (scheme !== 'digest' || credential === undefined) return REFUSED;
@@ -44,7 +51,7 @@ export class Identity {
     return proven;
   }
 
-  /** As clients are told: without what would do for a password. */
+  /** Returns the identities for a whoAmI response, without password hashes. */
   shown(): readonly { readonly scheme: string; readonly user: string }[] {
     return this.#names.map((name) => {
       const [scheme, ...id] = name.split(':');
@@ -53,7 +60,7 @@ export class Identity {
   }
 }
 
-/** "user:password" → the id in lists. */
+/** Converts "user:password" to the ID that ZooKeeper's digest scheme uses in ACLs. */
 function digestOf(credential: Uint8Array): string {
   const text = Buffer.from(credential).toString();
   const user = text.split(':', 1)[0]!;
@@ -61,16 +68,19 @@ function digestOf(credential: Uint8Array): string {
 }
 
 /**
- * Everybody may call himself by a user and a password, and finds out by what he may do then whether it was the right
- * one. So whoever tries one password after the other for the same user waits longer and longer. Who keeps to his own
- * never waits.
+ * Backoff against password guessing. Any user and password are accepted, and a client learns
+ * whether they were right from what it may then do. So a client that tries different passwords for
+ * the same user waits longer each time, while one that keeps using the same password never waits.
  */
 export class Passwords {
-  /** Of each user, by the address that he comes from: the identity that follows from his latest password. */
+  /** The identity derived from the most recent password, keyed by source address and user. */
   readonly #latest = new Recent<string, string>(FAILURES_KNOWN_MAX);
   readonly #patience = new Patience();
 
-  /** `identity`: "digest:USER:HASH". Answers the milliseconds until he may go on. */
+  /**
+   * Records the use of `identity` ("digest:USER:HASH"), and returns how many milliseconds the
+   * client must wait.
+   */
   shown(identity: string, address: string, nowMs: number): number {
     const user = identity.slice(0, identity.lastIndexOf(':'));
     const place = `${address} ${user}`;

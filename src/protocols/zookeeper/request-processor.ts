@@ -1,7 +1,7 @@
 /**
- * What a client that was let in asks, and what it is told. Requests go to the service in batches and are
- * answered in their order, with what watches tell between the answers, where it belongs. Whoever has too much
- * open is not heard on until some of it is answered.
+ * Processes the requests of an accepted ZooKeeper client. Requests go to the service in batches and
+ * are answered in order, with watch events interleaved at the right positions. A client with too
+ * many pending requests is not read until some complete (backpressure).
  */
 
 import { assert } from '../../lib/assert.js';
@@ -50,28 +50,31 @@ import {
   Watches,
 } from './watches/watches.js';
 
-/** A request without an answer yet. */
+/** A request that is waiting for its response. */
 interface Open {
   readonly id: number;
   readonly xid: number;
-  /** undefined: it was not understood. */
+  /** The decoded request, or undefined if it could not be decoded. */
   readonly request: ZooKeeperRequest | undefined;
   readonly bytes: number;
   readonly startedMs: number;
-  /** Of a refusal that is certain already and waits for its turn; else OK. */
+  /**
+   * The error code of a request that is already rejected and only waits for its turn to respond, or
+   * OK.
+   */
   readonly code: number;
   readonly watch: Asked | undefined;
 }
 
-/** Nothing behind them is heard before they are answered. */
+/** Requests that must complete before any later request is read. */
 const ALONE: ReadonlySet<RequestType> = new Set(['addWatch', 'setWatches', 'closeSession']);
 
-/** Codes after which ZooKeeper ends the connection. */
+/** Error codes after which ZooKeeper closes the connection. */
 const HANGS_UP: ReadonlySet<number> = new Set([AUTH_FAILED, UNIMPLEMENTED]);
 
 const methods = new Map<string, string>();
 
-/** For metrics, as in ZooKeeper/getData; made once for each. */
+/** Returns the method name for metrics, such as "ZooKeeper/getData". The strings are cached. */
 function methodOf(request: ZooKeeperRequest | undefined): string {
   const type = request?.type ?? 'unknown';
   const known = methods.get(type);
@@ -82,9 +85,15 @@ function methodOf(request: ZooKeeperRequest | undefined): string {
 }
 
 export class Conversation {
-  /** The client has taken its leave, or cannot be answered. */
+  /**
+   * Whether the connection must close, because the client closed its session or cannot be given a
+   * response.
+   */
   isOver = false;
-  /** Called when he may go on, though no answer came. */
+  /**
+   * Called when the client may continue for a reason other than a response, such as the end of a
+   * backoff.
+   */
   mayGoOnNow: () => void = () => {};
   readonly state: ClientState;
   readonly #context: ZooKeeperContext;
@@ -118,7 +127,7 @@ export class Conversation {
     this.#zxid = client.lastZxidSeen;
   }
 
-  /** Of its session, taken so far. */
+  /** The last sequence number assigned to a write of this session. */
   get lastSeq(): number {
     return this.#seq;
   }
@@ -127,7 +136,7 @@ export class Conversation {
     return this.#open.length;
   }
 
-  /** The newest state that the client was shown. */
+  /** The newest revision that the client has been sent. */
   get zxid(): Revision {
     return this.#zxid;
   }
@@ -136,7 +145,7 @@ export class Conversation {
     return this.#client.isReadOnly;
   }
 
-  /** The next piece of a request waits for `submit`. */
+  /** Whether requests are waiting for `submit`, such as the next chunk of a setWatches. */
   get hasUnsent(): boolean {
     return this.#batch.length > 0;
   }
@@ -148,7 +157,7 @@ export class Conversation {
     );
   }
 
-  /** Understands a request; it is asked with the next `submit`. */
+  /** Decodes a request and queues it for the next `submit`. */
   take(frame: Uint8Array, startedMs: number): void {
     const asked = decodeRequest(frame);
     if (asked === undefined) {
@@ -173,13 +182,16 @@ export class Conversation {
     this.#isAlone = request !== undefined && ALONE.has(request.type);
   }
 
-  /** No request waits for an answer. */
+  /** Discards all pending requests. */
   end(): void {
     this.#open.clear();
     this.#countOpen();
   }
 
-  /** All that was taken since the last time. Nothing of it is ever sent again: no result has to be kept. */
+  /**
+   * Submits the queued requests. They are never retried, so their results are acknowledged at once
+   * and need not be retained.
+   */
   submit(): void {
     this.state.watches.endLoose(this.#batch);
     if (this.#batch.length === 0) return;
@@ -207,7 +219,10 @@ export class Conversation {
     }
   }
 
-  /** At the end of what there is to hear: what watches have to tell by now. */
+  /**
+   * Writes the watch events that are due. Called at the end of a batch of deliveries and before
+   * each response.
+   */
   tellEvents(): void {
     const { writer } = this.#context;
     for (const event of this.state.watches.takeNotices()) writer.event(event);
@@ -241,12 +256,18 @@ export class Conversation {
     return isChange(request) ? NOT_READ_ONLY : translate(request, place);
   }
 
-  /** What it claims to have seen counts as far as it was shown here: the rest is of another cluster. */
+  /**
+   * Caps the client's last seen zxid at the newest one it was sent here. Anything higher is from
+   * another cluster.
+   */
   #known(request: SetWatchesRequest): SetWatchesRequest {
     return { ...request, relativeZxid: Math.min(request.relativeZxid, this.#zxid) };
   }
 
-  /** What came before is still asked as who the client was then. */
+  /**
+   * Handles an auth request. Earlier requests are submitted first, so that they run under the
+   * client's previous identities.
+   */
   #authenticate(request: Extract<ZooKeeperRequest, { readonly type: 'auth' }>): number | undefined {
     const { identity } = this.state;
     const proven = identity.prove(request);
@@ -257,7 +278,10 @@ export class Conversation {
     return undefined;
   }
 
-  /** What he asks next would tell him whether he has guessed right. */
+  /**
+   * Pauses a client that is trying different passwords, because its next request would reveal
+   * whether it guessed right.
+   */
   #doubt(proven: string): void {
     const { passwords, ports } = this.#context;
     const waitMs = passwords.shown(proven, this.state.identity.address, ports.nowMs());
@@ -307,7 +331,10 @@ export class Conversation {
     metrics.slow({ ...answered, ms: tookMs, request, from: this.#client.identity.address });
   }
 
-  /** The watches that a client had come in pieces: true when there is another one. */
+  /**
+   * Continues a setWatches request, which is processed in chunks. Returns true if another chunk was
+   * queued.
+   */
   #resumesOn(open: Open, delivery: Answered): boolean {
     const next = this.state.resumed(delivery, this.#batch);
     if (next === undefined) return false;
@@ -343,8 +370,8 @@ export class Conversation {
 }
 
 /**
- * What this door itself knows of a client: who it is and what it watches. Requests about that are answered
- * from here, when their turn among the others has come.
+ * The adapter's own state for a client: its identities and watches. Requests about these are
+ * answered locally, in order with the other requests.
  */
 class ClientState {
   readonly identity: Identity;
@@ -357,22 +384,23 @@ class ClientState {
     this.identity = identity;
   }
 
-  /** Begins the watch that a request is to set, if any. */
+  /** Starts the watch that a request would set, if any. */
   beginWatch(request: ZooKeeperRequest, requests: Request[]): Asked | undefined {
     const kind = kindSetBy(request);
     if (kind === 0 || !('path' in request) || request.path === undefined) return undefined;
     return this.watches.ask(request.path, kind, requests);
   }
 
-  /** The request was answered with this code. */
+  /** Sets or discards a pending watch, depending on its request's result code. */
   settleWatch(asked: Asked, { type }: ZooKeeperRequest, code: number, revision: Revision): void {
     const isSet = code === OK || (code === NO_NODE && type === 'exists');
     this.watches.answered(asked, isSet && !asked.isRefused, revision);
   }
 
   /**
-   * The client has come back, with the watches that it had. Persistent ones are told what it has missed, when
-   * the history reaches back so far. Gives the first question about the others.
+   * Restores the watches of a reconnecting client. Persistent watches replay missed events if the
+   * event history reaches back far enough. Returns the query for the first chunk of one-shot
+   * watches.
    */
   resume(request: SetWatchesRequest, requests: Request[]): Query {
     const { persistent, recursive, relativeZxid } = request;
@@ -384,7 +412,10 @@ class ClientState {
     return this.#resuming.next(requests);
   }
 
-  /** Tells what has changed at the places asked about; gives the next question, if there is one. */
+  /**
+   * Writes the events for changes to the paths in one chunk, and returns the query for the next
+   * chunk, if any.
+   */
   resumed(delivery: Answered, requests: Request[]): Query | undefined {
     const resuming = this.#resuming!;
     if (delivery.type !== 'answer' || delivery.answer.type !== 'several') return undefined;
@@ -398,7 +429,10 @@ class ClientState {
     return undefined;
   }
 
-  /** The code of the reply; undefined: that is not for this door to answer. */
+  /**
+   * Responds to a request about the adapter's own state, and returns the result code. Returns
+   * undefined for any other request.
+   */
   answer(reply: Reply, request: ZooKeeperRequest, watch: Asked | undefined): number | undefined {
     switch (request.type) {
       case 'whoAmI':

@@ -1,6 +1,7 @@
 /**
- * What a client asks, as a request of the service, or the code with which ZooKeeper refuses it unheard.
- * Reads are session reads: of the state as this member has it, never behind what the client has seen.
+ * Translates a ZooKeeper request into a service request, or into the error code with which
+ * ZooKeeper would reject it up front. Reads use session consistency: they see this member's state,
+ * but never anything older than the client has seen.
  */
 import { encodeBody, validateBody } from '../../codec/command.js';
 import { unreachable } from '../../lib/assert.js';
@@ -17,9 +18,9 @@ import type { AskedAclEntry, ZooKeeperRequest } from './jute/messages.js';
 
 export interface Frame {
   readonly id: number;
-  /** For a change. */
+  /** The session sequence number, used if the request is a write. */
   readonly seq: number;
-  /** What the client has seen. */
+  /** The minimum revision for a read: the last one the client has seen. */
   readonly floor: Revision;
 }
 
@@ -29,15 +30,18 @@ type Multi = Extract<ZooKeeperRequest, { readonly type: 'multi' }>;
 type Operation = Multi['operations'][number];
 type Read = Extract<ZooKeeperRequest, { readonly type: 'exists' | 'getData' | 'getChildren' }>;
 
-/** Clients count on these to be there. */
+/** ZooKeeper's reserved nodes, which clients expect to exist. */
 export const RESERVED_PATHS = ['/zookeeper', '/zookeeper/config', '/zookeeper/quota'] as const;
 const UNDELETABLE: ReadonlySet<string> = new Set(['/', ...RESERVED_PATHS]);
 
-/** No node ever has it. */
+/** A version that no node ever has. */
 const NO_VERSION = 0x7fff_ffff;
 
 const NOTHING: Query = { type: 'several', queries: [] };
-/** In the place of an operation that cannot be: those before it are tried, and nothing is done. */
+/**
+ * Replaces an invalid operation in a multi, so that earlier operations are still checked but
+ * nothing is applied.
+ */
 const IMPOSSIBLE: TransactOperation = { kind: 'check', path: '/', version: NO_VERSION };
 
 export function translate(
@@ -74,7 +78,9 @@ export function translate(
   }
 }
 
-/** For an answer that is known, and has its place among the others. */
+/**
+ * Creates a read that fetches nothing. It keeps a locally known response in order with the others.
+ */
 export function askNothing(frame: Frame): ReadRequest {
   return read(NOTHING, frame);
 }
@@ -87,7 +93,7 @@ export function isChange({ type }: ZooKeeperRequest): boolean {
   return ['create', 'delete', 'setData', 'setAcl', 'multi'].includes(type);
 }
 
-/** Why this operation of a multi cannot be, whatever the tree holds. */
+/** Returns the error code if an operation of a multi is invalid regardless of the tree's state. */
 export function problemOf(operation: Operation): number | undefined {
   const understood = operationOf(operation);
   return typeof understood === 'number' ? understood : undefined;
@@ -130,7 +136,10 @@ function bodyOf(request: Change): CommandBody | number {
   }
 }
 
-/** Operations behind an impossible one would not be tried. */
+/**
+ * Converts a multi to a transaction. Operations after an invalid one are dropped, since they would
+ * never be tried.
+ */
 function transactOf({ operations }: Multi): CommandBody | number {
   if (operations.length > TRANSACTION_OPERATIONS_MAX) return BAD_ARGUMENTS;
   const wanted: TransactOperation[] = [];
@@ -166,7 +175,10 @@ function operationOf(request: Operation): TransactOperation | number {
   }
 }
 
-/** Below −1 there is none: a node that is there has another one. */
+/**
+ * Returns the expected version. A value below −1 is mapped to one that no node has, so that the
+ * check fails.
+ */
 function versionOf({ version }: { readonly version: number }): number {
   return version < -1 ? NO_VERSION : version;
 }
@@ -181,8 +193,8 @@ const OPEN_LIST: readonly AclEntry[] = [OPEN];
 const NO_LIST: readonly AclEntry[] = [];
 
 /**
- * The list as the tree keeps it: empty where everybody may do everything. Or the code with which ZooKeeper refuses it; who `auth` stands
- * for is resolved by the tree.
+ * Converts an ACL to the form that the tree stores, in which an empty list means unrestricted.
+ * Returns ZooKeeper's error code if it is invalid. The tree resolves the `auth` scheme.
  */
 function listToKeep(acl: readonly AskedAclEntry[]): readonly AclEntry[] | number {
   if (acl.length === 1 && isSame(acl[0]!, OPEN)) return NO_LIST;
@@ -201,7 +213,7 @@ export function listToShow(acl: readonly AclEntry[]): readonly AclEntry[] {
 }
 
 function entryToKeep({ permissions, scheme, id }: AskedAclEntry): AclEntry | number {
-  // Whoever is meant by "auth" needs no id, and kazoo writes null for none.
+  // The "auth" scheme needs no ID, and kazoo sends null for an empty one.
   if (scheme === 'auth') return { permissions, scheme, id: id ?? '' };
   if (scheme === undefined || !SCHEMES.has(scheme)) return INVALID_ACL;
   if (id === undefined) return MARSHALLING_ERROR;

@@ -1,7 +1,7 @@
 /**
- * From what the service answers to what ZooKeeper's clients read. Gives the code of the reply, OK when all went
- * well, or undefined where ZooKeeper has no word for what happened: then nothing was written, and the
- * connection has to end, so that its client comes back.
+ * Encodes the service's results as ZooKeeper responses. The functions return the response's code,
+ * which is OK on success. They return undefined if ZooKeeper has no code for the error; then
+ * nothing is written and the connection must close, so that the client reconnects.
  */
 
 import { unreachable } from '../../lib/assert.js';
@@ -54,7 +54,7 @@ export function refuse<C extends number | undefined>({ writer, xid, zxid }: Repl
   return code;
 }
 
-/** A header is all. */
+/** Writes a successful response that consists of only a header. */
 export function agree({ writer, xid, zxid }: Reply): number {
   writer.reply(xid, zxid);
   writer.end();
@@ -74,7 +74,7 @@ function tellOutcome(reply: Reply, request: ZooKeeperRequest, outcome: Outcome) 
   return OK;
 }
 
-/** What a change has made. */
+/** Writes the result record of a successful write. */
 function tellRecord(
   writer: ReplyWriter,
   request: ZooKeeperRequest | Operation,
@@ -118,19 +118,25 @@ function opcodeOf(operation: Operation): number {
   }
 }
 
-/** What else may be wrong in an argument was found before the tree was asked. */
+/**
+ * Returns the ZooKeeper code for a rejected write. INVALID_ARGUMENT on a create or setAcl must
+ * concern the ACL, because all other arguments were validated earlier.
+ */
 function codeOfRefusal({ type }: ZooKeeperRequest | Operation, { code }: Refused) {
   const isOfList = code === 'INVALID_ARGUMENT' && (type === 'create' || type === 'setAcl');
   return isOfList ? INVALID_ACL : codeOf(code);
 }
 
-/** Of a multi each operation has its own word, and the header none. */
+/**
+ * Writes the response to a failed multi. Each operation has its own error code, and the header has
+ * none.
+ */
 function tellFailure(reply: Reply, { operations }: Multi, refused: Refused) {
   const { writer, xid, zxid } = reply;
   const { position } = refused;
   const failed = operations[position];
   const code = failed && (problemOf(failed) ?? codeOfRefusal(failed, refused));
-  // What ZooKeeper cannot read spoils the whole request, when its turn comes.
+  // As in ZooKeeper, a marshalling error fails the whole request once that operation is reached.
   if (code === undefined || code === MARSHALLING_ERROR) return refuse(reply, code);
   writer.reply(xid, zxid);
   for (const i of operations.keys())
@@ -189,7 +195,7 @@ function refusalIn(answer: Answer): number {
   }
 }
 
-/** The record of a read that has found what it asked for. */
+/** Writes the result record of a successful read. */
 function tellRead(writer: ReplyWriter, request: ZooKeeperRequest, answer: Answer): void {
   switch (answer.type) {
     case 'node':

@@ -1,6 +1,6 @@
 /**
- * The ZooKeeper door: clients of ZooKeeper, unmodified, over the same service as everybody else. Translation
- * only. Owns its listener, its sockets and their end.
+ * The ZooKeeper server. It serves unmodified ZooKeeper clients from the same service as all other
+ * protocols, and only translates. It owns the listener and the sockets.
  */
 
 import type { Socket } from 'node:net';
@@ -12,7 +12,7 @@ import { Unread } from '../slow-clients.js';
 import type { Wire } from './connection.js';
 import { ZooKeeperDoor } from './connection-factory.js';
 
-/** For what was written to reach a client that is sent away. */
+/** How long a closing socket stays open, so that written data can reach the client. */
 const LINGER_MS = 1_000;
 
 export async function openZooKeeperDoor(context: DoorContext): Promise<OpenDoor> {
@@ -20,7 +20,8 @@ export async function openZooKeeperDoor(context: DoorContext): Promise<OpenDoor>
   const unread = new Unread(context.service.connections.unread, context.time);
   const listening = await listenForClients(context, {
     name: 'zookeeper',
-    // Its clients understand no reason that comes before their session; the log has it.
+    // ZooKeeper clients cannot parse an error before they have a session, so the reason is only
+    // logged.
     welcome: (guest) => {
       if (guest.problem === undefined) open(door, guest, unread);
       else guest.socket.destroy();
@@ -38,7 +39,8 @@ export async function openZooKeeperDoor(context: DoorContext): Promise<OpenDoor>
 
 function open(door: ZooKeeperDoor, { socket, proven, keep }: Client, unread: Unread): void {
   const connection = door.open({ ...wireOf(socket, unread), proven, keep });
-  // Monitors say their word, and that it was all, before they read the answer: `echo mntr | nc HOST 2181`.
+  // Monitoring tools half-close after sending a four-letter word and then read the response, as in
+  // `echo mntr | nc HOST 2181`.
   socket.allowHalfOpen = true;
   socket.on('end', () => {
     if (!connection.owesAnswer) socket.end();
@@ -48,7 +50,7 @@ function open(door: ZooKeeperDoor, { socket, proven, keep }: Client, unread: Unr
     unread.taken(socket);
     connection.drained();
   });
-  // What broke it is of no interest: its end follows.
+  // Ignore the error: the 'close' event follows.
   socket.on('error', () => {});
   socket.once('close', () => {
     unread.taken(socket);
@@ -73,7 +75,10 @@ function wireOf(socket: Socket, unread: Unread): Omit<Wire, 'proven' | 'keep'> {
   };
 }
 
-/** What the client still sends is read past: unread, it would cut off our last word. */
+/**
+ * Closes the socket, discarding any further input. Unread input would cause a TCP reset that cuts
+ * off the last response.
+ */
 function end(socket: Socket): void {
   socket.end();
   socket.removeAllListeners('data');

@@ -1,7 +1,7 @@
 /**
- * The instances of one service that the routing rule keeps from receiving traffic although their
- * own state allows it. Instances that the rule cannot tell apart form one group, and the rule is
- * applied to the groups, so the cost of a change does not depend on the size of the service. Pure.
+ * Tracks the instances of one service that routing excludes from traffic although their own state
+ * allows it. Instances that routing cannot tell apart form a group, and routing is applied to the
+ * groups, so the cost of a change does not depend on the size of the service. Has no side effects.
  */
 import {
   effectiveInstances,
@@ -14,13 +14,15 @@ import type { Split } from '../../model/split.js';
 
 interface Group {
   readonly key: string;
-  /** Any one of its instances. */
+  /** Any one instance of the group, which represents all of them. */
   readonly sample: Routable;
   readonly instances: Map<string, Routable>;
   isDisabled: boolean;
 }
 
-/** Whether, without a split, it depends on the other instances if this one receives traffic. */
+/**
+ * Returns whether, even without a split, this instance's traffic depends on the other instances.
+ */
 export function isConditional({ weight, restored }: Routable): boolean {
   return weight === 0 || restored === true;
 }
@@ -29,9 +31,9 @@ export class ServiceRouting {
   #split: Split | undefined;
   readonly #groups = new Map<string, Group>();
   readonly #groupOf = new Map<string, Group>();
-  /** Paths, as of the last `update`. */
+  /** The paths of the disabled instances, as of the last `update`. */
   readonly #disabled = new Set<string>();
-  /** Paths that were set since the last `update`. */
+  /** The paths that may have changed since the last `update`. */
   readonly #touched = new Set<string>();
 
   /** Whether a change of one instance can disable or enable another. */
@@ -53,7 +55,10 @@ export class ServiceRouting {
     for (const [path, instance] of all) this.set(path, instance);
   }
 
-  /** `instance` undefined: the node is gone, or holds no instance. */
+  /**
+   * Records the instance at a path. `instance` is undefined if the node was deleted or does not
+   * contain an instance.
+   */
   set(path: string, instance: Routable | undefined): void {
     const former = this.#groupOf.get(path);
     former?.instances.delete(path);
@@ -75,7 +80,7 @@ export class ServiceRouting {
     for (const path of this.#disabled) this.#touched.add(path);
   }
 
-  /** Applies the rule. Returns the paths of the instances that it has disabled or enabled. */
+  /** Applies routing, and returns the paths of the instances that it has disabled or enabled. */
   update(): string[] {
     const groups = [...this.#groups.values()];
     const samples = groups.map((group) => {
@@ -95,7 +100,7 @@ export class ServiceRouting {
       if (isDisabled === this.#disabled.has(path)) continue;
       if (isDisabled) this.#disabled.add(path);
       else this.#disabled.delete(path);
-      // An instance that has left or failed has an event of its own.
+      // An instance that has left or failed already produces its own event.
       if (group !== undefined) changed.push(path);
     }
     this.#touched.clear();
@@ -112,8 +117,8 @@ export class ServiceRouting {
 }
 
 /**
- * Whether ZooKeeper's clients would call the instance if it were the only one. They cannot call a
- * suspect that timed out: its node is either hidden or disabled.
+ * Returns whether ZooKeeper clients would call the instance if it were the only one. They cannot
+ * call a suspect that timed out, because its node is hidden or disabled.
  */
 function isCandidate(instance: Routable): boolean {
   if (instance.suspect === true && instance.restored !== true) return false;

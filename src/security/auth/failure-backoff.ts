@@ -1,14 +1,26 @@
-/** How long somebody waits who has failed again and again, by where he comes from and by whom he says he is. Pure. */
+/**
+ * Exponential backoff for failed logins, tracked per source address and per claimed identity.
+ * Performs no I/O; the caller passes the time in.
+ */
 
 import { exponentialDelayMs } from '../../lib/backoff.js';
 import { Recent } from '../../lib/collections/lru-cache.js';
 import { FAILURES_KNOWN_MAX } from '../../model/limits.js';
 
-/** Wrong tokens that are answered at once: a typing error, or the servers of a service whose token was revoked. */
+/**
+ * Number of failed logins that are rejected without delay. This allows for typos, and for the
+ * servers of a service whose token was revoked.
+ */
 export const FAILURES_FREE = 10;
-/** Then one is forgotten: who comes every minute with an old token never waits. */
+/**
+ * The failure count decays by one per this interval, so a client that retries an old token once a
+ * minute is never delayed.
+ */
 export const FAILURE_FORGOTTEN_MS = 5_000;
-/** Of who changes his password. */
+/**
+ * Default maximum delay for a failed login. It is short enough for a user who is changing a
+ * password.
+ */
 export const FAILURE_WAIT_MS_MAX = 2_000;
 const FIRST_WAIT_MS = 50;
 
@@ -19,14 +31,19 @@ interface Failures {
 
 export class Patience {
   readonly #waitMsMax: number;
-  /** Who is forgotten for others only waits less. */
+  /**
+   * Failure counts in an LRU cache. Eviction is harmless: the evicted client is only delayed less.
+   */
   readonly #known = new Recent<string, Failures>(FAILURES_KNOWN_MAX);
 
   constructor(waitMsMax = FAILURE_WAIT_MS_MAX) {
     this.#waitMsMax = waitMsMax;
   }
 
-  /** Once more, by all that he is known by. Answers how long he waits for it, in milliseconds: 0 for the first ones. */
+  /**
+   * Records a failed login under every key that identifies the client. Returns the delay for the
+   * response in milliseconds, which is 0 for the first few failures.
+   */
   failed(names: readonly string[], nowMs: number): number {
     return Math.max(...names.map((name) => this.#failed(name, nowMs)));
   }

@@ -1,8 +1,14 @@
-/** The secret by which members know each other where they have no certificates. It never travels. */
+/**
+ * Shared secret with which members authenticate each other when they have no certificates. The
+ * secret itself is never sent over the network.
+ */
 import type { Secret } from '../../lib/secret.js';
 
 export const SECRET_MODES = ['accept', 'require'] as const;
-/** accept: whoever has another or none is let in as well, until all members have it. */
+/**
+ * In `accept` mode, peers with a different secret or none are also admitted. Use it until every
+ * member has the secret.
+ */
 export type SecretMode = (typeof SECRET_MODES)[number];
 
 export interface JoinSecret {

@@ -1,6 +1,7 @@
 /**
- * Callers known by JWTs of issuers that the cluster trusts. A token is checked once, which takes a while; who it names is
- * remembered until it ends, its issuer is trusted no more, or has other keys.
+ * JWT authentication against the issuers that the cluster trusts. Verification is slow, so the
+ * identity is cached until the token expires, the issuer is no longer trusted, or the issuer's keys
+ * change.
  */
 
 import { createHash } from 'node:crypto';
@@ -31,7 +32,7 @@ import {
 
 export interface JwtPorts extends KeyPorts {
   readonly access: { readonly issuers: ReadonlyMap<string, IssuerRule> };
-  /** Milliseconds since 1970. */
+  /** Returns the wall-clock time in milliseconds since the Unix epoch. */
   wallMs(): number;
 }
 
@@ -53,7 +54,10 @@ interface Shown {
   readonly hash: string;
 }
 
-/** A key that verifies must not sign: with a shared secret, or none, anybody could make tokens. */
+/**
+ * Only asymmetric algorithms are accepted. With a shared secret or `none`, any party that can
+ * verify tokens could also forge them.
+ */
 const ALGORITHMS = [
   'RS256',
   'RS384',
@@ -69,13 +73,18 @@ const ALGORITHMS = [
 ];
 
 const UNPROVEN = 'no issuer that this cluster trusts has signed this JWT for it';
-/** Characters of what a JWT says of itself: a header holds thousands. */
+/**
+ * Maximum number of characters of a JWT claim to quote in an error. A header can contain thousands.
+ */
 const CLAIM_SHOWN_MAX = 200;
 
 export class JwtBearers {
   readonly #ports: JwtPorts;
   readonly #keysOf = madeOnce((rule: IssuerRule) => new IssuerKeys(rule, this.#ports));
-  /** By the hash of the token, the oldest first: nobody finds tokens in the memory of a member. */
+  /**
+   * Verified tokens, oldest first. Keyed by hash so that no usable token is retained in the
+   * member's memory.
+   */
   readonly #known = new Recent<string, Known>(JWTS_KNOWN_MAX);
   readonly #underWay = new Map<string, Promise<Checked>>();
   readonly #lanes: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());
@@ -85,7 +94,10 @@ export class JwtBearers {
     this.#ports = ports;
   }
 
-  /** UNAUTHENTICATED for a token that is worth nothing, UNAVAILABLE when that cannot be told now. */
+  /**
+   * Authenticates a JWT. Returns UNAUTHENTICATED if the token is invalid, or UNAVAILABLE if it
+   * cannot be verified right now.
+   */
   identify(token: string): Checked | Promise<Checked> {
     const hash = createHash('sha256').update(token).digest('base64');
     const known = this.#known.peek(hash);
@@ -117,7 +129,7 @@ export class JwtBearers {
     const { known } = source;
     const checked = known && (await this.#verify(shown, issuer, known));
     if (checked !== undefined) return checked;
-    // None are known yet, or the issuer signs with a new one.
+    // No keys are cached yet, or the issuer has rotated to a new key.
     const keys = await source.renew();
     if (keys instanceof RollcallError) return keys;
     const unknown = `${issuer.rule.issuer} has no key such as it is signed with`;
@@ -126,7 +138,10 @@ export class JwtBearers {
     );
   }
 
-  /** A few at a time: anybody may show tokens, and the log of this member waits for the same threads. */
+  /**
+   * Limits concurrent verifications: any client can present tokens, and the member's log writes
+   * share the same thread pool.
+   */
   #inTurn<T>(verify: () => Promise<T>): Promise<T> {
     const lane = this.#begun++ % this.#lanes.length;
     const verified = this.#lanes[lane]!.then(verify);
@@ -134,7 +149,10 @@ export class JwtBearers {
     return verified;
   }
 
-  /** By what the token says of itself, which is not proven yet. */
+  /**
+   * Finds the trusted issuer that matches the token's `iss` and `aud` claims, which are still
+   * unverified at this point.
+   */
   async #issuerOf({ token }: Shown): Promise<Issuer | RollcallError> {
     const { iss, aud = [] } = (await claimsOf(token)) ?? {};
     if (iss === undefined) return refused(noToken(token));
@@ -145,7 +163,10 @@ export class JwtBearers {
     return unproven(why, { iss, aud });
   }
 
-  /** Undefined: the keys lack the one that it is signed with. */
+  /**
+   * Verifies the token and caches it on success. Returns undefined if `keys` does not contain the
+   * signing key.
+   */
   async #verify(
     { token, hash }: Shown,
     issuer: Issuer,
@@ -169,7 +190,8 @@ export class JwtBearers {
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return undefined;
       const { message } = error as Error;
-      // Its claims are looked at once its signature is known to be good.
+      // jose validates claims only after the signature, so these two errors imply a valid
+      // signature.
       const isSigned =
         error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed;
       return isSigned
@@ -180,8 +202,9 @@ export class JwtBearers {
 }
 
 /**
- * A token need not name its key: then each is tried that fits its algorithm. Rejects as `jwtVerify` does, and with
- * JWKSNoMatchingKey when none of them has signed it, since a newer one may have.
+ * Verifies a JWT. If the token has no key ID, tries every key that fits its algorithm. Rejects like
+ * `jwtVerify`, and with JWKSNoMatchingKey if no key matches the signature, because a newer key
+ * might.
  */
 async function verifyWithAny(
   token: string,
@@ -236,8 +259,9 @@ function noToken(text: string): string {
 }
 
 /**
- * Anybody can write a JWT: who shows one that nobody has signed hears what it says itself, and nothing of whom the cluster
- * trusts for which audience. `why`: for the log.
+ * Builds the error for a JWT without a trusted signature. Any client can forge one, so the message
+ * only echoes the token's own claims and does not reveal the trusted issuers and audiences.
+ * `reason` is only logged.
  */
 function unproven(why: string, { iss, aud = [] }: JWTPayload = {}): RollcallError {
   const said = `it names the issuer ${quoted(iss)} and the audience ${quoted([aud].flat().join(', '))}`;
@@ -250,13 +274,14 @@ const quoted = (claim: unknown): string =>
 
 interface KeyPorts {
   readonly logger: Logger;
-  /** Monotonic. */
+  /** Returns the monotonic time in milliseconds. */
   nowMs(): number;
 }
 
 /**
- * The public keys of one issuer. Where its rule does not hold them they are read from the issuer, and read again when they
- * are old or when one is missing. What is known stays good while the issuer does not answer.
+ * JWKS cache for one issuer. Unless the issuer rule contains the keys inline, they are fetched from
+ * the issuer, and refetched when they are stale or a key is missing. Cached keys stay valid while
+ * the issuer is unreachable.
  */
 class IssuerKeys {
   readonly #rule: IssuerRule;
@@ -265,7 +290,7 @@ class IssuerKeys {
   #text = '';
   #askedAt = Number.NEGATIVE_INFINITY;
   #answer: Promise<JWTVerifyGetKey | RollcallError> | undefined;
-  /** Why the last question failed. */
+  /** The error of the most recent fetch, or undefined if it succeeded. */
   #problem: string | undefined;
 
   constructor(rule: IssuerRule, ports: KeyPorts) {
@@ -273,14 +298,20 @@ class IssuerKeys {
     this.#ports = ports;
   }
 
-  /** Another object after each change of the keys. Old ones are asked for again meanwhile. */
+  /**
+   * The cached key set, which is a new object after every key change. Reading a stale key set
+   * starts a background refresh.
+   */
   get known(): JWTVerifyGetKey | undefined {
     if (!hasKeys(this.#rule.keys) && this.#ports.nowMs() - this.#askedAt > JWKS_AGE_MS)
       void this.renew();
     return this.#known;
   }
 
-  /** When none are known, or not the right one. UNAVAILABLE: the issuer does not answer, or did so a moment ago. */
+  /**
+   * Reloads the keys when none are cached or the needed key is missing. Returns UNAVAILABLE if the
+   * issuer is unreachable or was queried too recently.
+   */
   renew(): Promise<JWTVerifyGetKey | RollcallError> {
     this.#answer ??= this.#ask().finally(() => {
       this.#answer = undefined;
@@ -312,7 +343,10 @@ class IssuerKeys {
     return this.#known;
   }
 
-  /** Anybody can write a JWT, and hears no more than that says: where the keys are is for the log. */
+  /**
+   * Builds the UNAVAILABLE error. The JWT is unverified, so the message reveals no more than its
+   * claims do; the JWKS URL appears only in the log.
+   */
   #unavailable(retryAfterMs: number): RollcallError {
     const { issuer, keys } = this.#rule;
     const why = this.#problem ?? 'they were read a moment ago, and this one was not among them';

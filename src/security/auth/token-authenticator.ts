@@ -1,7 +1,8 @@
 /**
- * Who a caller is by the token that he shows, as "Bearer rct_NAME.SECRET" or "Bearer JWT", at whatever door. Of the first the
- * cluster knows the hash. Whether it has ended is judged here, by this member's clock. Whoever shows wrong ones again and again
- * hears so later and later; a right one is never made to wait, so nobody can lock out its bearer.
+ * Bearer token authentication for all protocols. Accepts "Bearer rct_NAME.SECRET", of which the
+ * cluster stores only the hash, and "Bearer JWT". Expiry is checked against this member's clock.
+ * Repeated failures are rejected with an increasing delay. A valid token is never delayed, so an
+ * attacker cannot lock out its owner.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { parseToken } from '../../codec/token.js';
@@ -19,21 +20,24 @@ import { Patience } from './failure-backoff.js';
 import { JwtBearers } from './jwt-authenticator.js';
 
 export interface BearerTerms {
-  /** Its name. */
+  /** Name of this member. */
   readonly member: string;
   readonly access: {
     token(name: string): TokenRule | undefined;
     readonly issuers: ReadonlyMap<string, IssuerRule>;
     whenCertain(judge: () => void): void;
   };
-  /** SHA-256 of the token in the member's data directory. Left out: there is none. */
+  /**
+   * SHA-256 hash of the owner token in the member's data directory. Omitted if there is no owner
+   * token.
+   */
   readonly ownerHash?: string | undefined;
   readonly metrics: { loginFailed(): void };
   readonly logger: Logger;
   readonly ports: {
-    /** Monotonic. */
+    /** Returns the monotonic time in milliseconds. */
     nowMs(): number;
-    /** Milliseconds since 1970. */
+    /** Returns the wall-clock time in milliseconds since the Unix epoch. */
     wallMs(): number;
     after(ms: number, act: () => void): unknown;
   };
@@ -41,30 +45,42 @@ export interface BearerTerms {
 
 export interface Stranger {
   readonly address: string;
-  /** On this machine. */
+  /** True if the client connects from the member's own machine. */
   readonly isLocal: boolean;
 }
 
 interface Login extends Stranger {
-  /** What he showed, for the log. */
+  /** Describes the presented credential, for logging. */
   readonly what: string;
   readonly fromMs: number;
 }
 
-/** Later, for a JWT that was not seen before, and for wrong ones. */
+/**
+ * The result is a promise for a JWT that is not cached and for invalid tokens; otherwise it is
+ * synchronous.
+ */
 export type Identified = Bearer | RollcallError | Promise<Bearer | RollcallError>;
 
 const NO_HASH = Buffer.alloc(32);
 
 type ShownToken = NonNullable<ReturnType<typeof parseToken>>;
 
-/** Clients leave a member that is silent for 450 ms, and would never read what is wrong with their token. */
+/**
+ * Maximum delay before an invalid token is rejected. Clients abandon a member that does not respond
+ * for 450 ms, and would then never see the error.
+ */
 const REFUSAL_WAIT_MS_MAX = 300;
 const SCHEME = /^bearer +/i;
-/** Characters in the log of what a stranger says: a header holds thousands. */
+/**
+ * Maximum number of characters of an unauthenticated token name to log. A header can contain
+ * thousands.
+ */
 const NAME_SHOWN_MAX = 64;
 const PROBLEM_SHOWN_MAX = 500;
-/** The same for a name that is unknown and for a secret that is wrong. */
+/**
+ * Used for both an unknown token name and a wrong secret, so that the message does not reveal which
+ * names exist.
+ */
 const UNKNOWN = 'this token is not known here: it was revoked, or belongs to another cluster';
 const OWNER_ELSEWHERE =
   'the token in a data directory works only on the machine of its member, and changes with each start: read the file again';
@@ -86,7 +102,10 @@ export class Bearers {
     });
   }
 
-  /** UNAUTHENTICATED for a token that is none, or is worth nothing any more. */
+  /**
+   * Authenticates an Authorization header. Returns UNAUTHENTICATED if the token is malformed,
+   * unknown or expired.
+   */
   identify(header: string, from: Stranger): Identified {
     if (!SCHEME.test(header)) return refused('authorization must be "Bearer TOKEN"');
     const text = header.replace(SCHEME, '');
@@ -98,7 +117,10 @@ export class Bearers {
     return this.#judged(found, by);
   }
 
-  /** When the token that somebody has shown is over because another took its place, by the rules as they are; Infinity: none has. */
+  /**
+   * Returns the time at which the presented token expires because it was rotated, according to the
+   * current rules. Returns Infinity if it has not been rotated.
+   */
   replacedAt(header: string): number {
     const shown = parseToken(header.replace(SCHEME, ''));
     const known = shown && this.#terms.access.token(shown.name);
@@ -107,7 +129,10 @@ export class Bearers {
     return isHashOf(former?.hash, shown!.secret) ? former!.expiresAt : 0;
   }
 
-  /** One that is not known here may have been made at another member a moment ago. */
+  /**
+   * Looks up a token. On failure, retries once the local state is up to date, because the token may
+   * just have been created through another member.
+   */
   #bearerOf(shown: ShownToken, by: Stranger): Identified {
     const found = this.#knownBearer(shown, by);
     if (!(found instanceof RollcallError)) return found;
@@ -153,7 +178,10 @@ export class Bearers {
   }
 }
 
-/** Takes as long where there is none: the time must not tell whether there is a token of that name. */
+/**
+ * Compares a secret with a hash in constant time, even if `hash` is undefined, so that timing does
+ * not reveal whether the token name exists.
+ */
 function isHashOf(hash: string | undefined, secret: string): boolean {
   const known = hash === undefined ? NO_HASH : Buffer.from(hash, 'hex');
   const isEqual = timingSafeEqual(createHash('sha256').update(secret).digest(), known);

@@ -1,6 +1,7 @@
 /**
- * TLS for connections that come. A handshake never decides who is trusted: where TLS itself refuses somebody, neither
- * side is told why. So it always comes to its end, and the certificates are judged afterwards, where both can be told.
+ * TLS termination for inbound connections. The handshake never decides whether a peer is trusted,
+ * because a rejection inside TLS tells neither side the reason. The handshake always completes, and
+ * certificates are validated afterwards, when the error can be reported to both sides.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -9,21 +10,23 @@ import { Lanes } from '../../admission/fair-share.js';
 import type { Credentials } from './credentials.js';
 
 /**
- * What is done while a cluster changes to TLS, one member after the other. `accept`: others may use it, this member dials
- * without. `prefer`: it dials with TLS, and lets those in that come without. `require`: nothing goes without.
+ * TLS modes for a rolling migration of a cluster to TLS. `accept`: the member accepts TLS but dials
+ * in plaintext. `prefer`: it dials with TLS and still accepts plaintext. `require`: it uses only
+ * TLS.
  */
 export type TlsMode = 'accept' | 'prefer' | 'require';
 
-/** They change when their files do. */
+/** Provides the current TLS credentials, which are reloaded when their files change. */
 export interface CredentialSource {
   readonly current: Credentials;
-  /** Returns what ends the notices. */
+  /** Subscribes to credential changes. Returns a function that unsubscribes. */
   onChange(listener: (credentials: Credentials) => void): () => void;
 }
 
 /**
- * At both ends. Dates are looked at in a whole handshake only, so none is cut short by a ticket. And there is one for each
- * connection: a client could ask for another without end, and each costs the member more than him.
+ * TLS options for both client and server. Session tickets are disabled because certificate expiry
+ * is checked only in a full handshake. Renegotiation is disabled because a client could request it
+ * endlessly, and it costs the member more than the client.
  */
 export const HANDSHAKE = {
   rejectUnauthorized: false,
@@ -32,16 +35,19 @@ export const HANDSHAKE = {
 
 export interface AcceptorTerms {
   readonly source: CredentialSource;
-  /** Left out: whatever this system's OpenSSL allows. */
+  /** Minimum TLS version. Defaults to whatever the system's OpenSSL allows. */
   readonly minVersion?: SecureVersion;
-  /** What is spoken over it, by its names in ALPN. Left out: its clients know nothing of that. */
+  /** ALPN protocol names to offer. Omit if the clients do not use ALPN. */
   readonly protocols?: readonly string[];
-  /** For a handshake, once it has begun. */
+  /** Handshake timeout, measured from the start of the handshake. */
   readonly timeoutMs: number;
-  /** Whose turn comes no sooner has gone by then, and is sent away. */
+  /**
+   * Maximum time a socket may wait for its handshake to start. After that the client has probably
+   * given up, and the socket is closed.
+   */
   readonly patienceMs: number;
   readonly secured: (socket: TLSSocket) => void;
-  /** It is closed then. */
+  /** Called when a handshake fails. The socket is closed afterwards. */
   readonly failed: (error: NodeJS.ErrnoException, socket: Socket) => void;
 }
 
@@ -55,8 +61,9 @@ export class TlsAcceptor {
   readonly #unwatch: () => void;
   readonly #patienceMs: number;
   /**
-   * By their addresses, which take turns: a flood from one is not in the way of others. A handshake takes milliseconds in
-   * which nothing else is done, so one begins in each turn of the event loop.
+   * Fair queue of pending handshakes, keyed by source address, so that a flood from one address
+   * does not starve others. A handshake blocks the event loop for milliseconds, so only one starts
+   * per event-loop iteration.
    */
   readonly #waiting = new Lanes<Waiting>();
   #isBusy = false;
@@ -71,7 +78,7 @@ export class TlsAcceptor {
     const named = protocols && { ALPNProtocols: [...protocols] };
     this.#server = createServer({ ...pem(source.current), ...options, ...named }, secured);
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-      // Whoever has gone by itself wanted nothing.
+      // A client that disconnects during the handshake is not worth reporting.
       if (error.code !== 'ECONNRESET') failed(error, socket);
       socket.destroy();
     });
@@ -79,7 +86,7 @@ export class TlsAcceptor {
   }
 
   take(socket: Socket): void {
-    // Nobody else listens before its turn.
+    // The socket has no other error listener while it is queued.
     socket.on('error', () => socket.destroy());
     this.#waiting.push(socket.remoteAddress ?? '', { socket, sinceMs: performance.now() });
     if (!this.#isBusy) this.#beginSoon();

@@ -1,19 +1,31 @@
-/** Who a client is, by the certificate that it showed: what access lists call it, or why nothing is believed. */
+/**
+ * Client certificate authentication: derives the identities that ACLs use from a client's
+ * certificate, or reports why it is not trusted.
+ */
 import type { TLSSocket } from 'node:tls';
 import { CONTROL, textProblem } from '../../codec/fields.js';
 import { clientProblem } from './error-messages.js';
 import { clientsOf } from './uri-identity.js';
 
 export interface ShownClient {
-  /** "cert:NAME" for a client of this cluster, and "x509:SUBJECT", as ZooKeeper has it, for whomever a trusted CA signed. */
+  /**
+   * "cert:NAME" for a client certificate of this cluster, and ZooKeeper-style "x509:SUBJECT" for
+   * any certificate signed by a trusted CA.
+   */
   readonly identities: readonly string[];
-  /** Why the certificate proves nothing; undefined: it does, or there is none. */
+  /**
+   * The reason why the certificate was rejected. Undefined if it is valid or the client presented
+   * none.
+   */
   readonly problem?: string;
 }
 
 const NOBODY: ShownClient = { identities: [] };
 
-/** After the handshake. `cluster`: what its operator calls it. */
+/**
+ * Identifies the client after the TLS handshake. `cluster` is the cluster name that the operator
+ * configured.
+ */
 export function clientAt(socket: TLSSocket, cluster: string): ShownClient {
   const shown = socket.getPeerX509Certificate();
   if (shown === undefined) return NOBODY;
@@ -27,7 +39,10 @@ export function clientAt(socket: TLSSocket, cluster: string): ShownClient {
   return { identities: [...own.map(({ client }) => `cert:${client}`), ...subjectOf(raw)] };
 }
 
-/** None when it is empty, has control characters, or is too long for an access list. */
+/**
+ * Returns the "x509:SUBJECT" identity, or an empty list if the subject is empty, contains control
+ * characters, or is too long for an ACL.
+ */
 function subjectOf(certificate: Buffer): string[] {
   try {
     const name = distinguishedName(certificate);
@@ -35,17 +50,21 @@ function subjectOf(certificate: Buffer): string[] {
     const isUsable = isWhole && textProblem('identity', `x509:${name}`) === undefined;
     return isUsable ? [`x509:${name}`] : [];
   } catch {
-    // OpenSSL reads some that break the rules of DER.
+    // Parsing can fail, because OpenSSL accepts some certificates that violate DER.
     return [];
   }
 }
 
 /**
- * The subject of a certificate as ZooKeeper writes it in access lists, which is as Java does: RFC 2253, with Java's own
- * habits. Read from the certificate's bytes: the texts that Node makes of them no longer tell all that Java does. Pure.
+ * The code below formats a certificate subject the way ZooKeeper writes it in ACLs, which is Java's
+ * variant of RFC 2253. It parses the DER bytes, because the strings that Node.js provides lose
+ * information that Java prints.
  */
 
-/** The names that Java uses, by the bytes of the attribute's type; all others are told by their numbers. */
+/**
+ * Attribute names that Java prints, keyed by the hex-encoded OID. Other attributes are printed as
+ * dotted OIDs.
+ */
 const NAMES: ReadonlyMap<string, string> = new Map([
   ['550403', 'CN'],
   ['550406', 'C'],
@@ -58,21 +77,27 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['0992268993f22c640101', 'UID'],
 ]);
 
-/** Kinds of strings in ASN.1. */
+/** Tags of the ASN.1 string types. */
 const TEXT_TAGS: ReadonlySet<number> = new Set([12, 19, 20, 22, 27, 28, 30]);
-/** Of a version, which certificates of the first one do not have. */
+/** Tag of the version field, which X.509 v1 certificates omit. */
 const VERSION_TAG = 0xa0;
-/** After the serial number: algorithm, issuer, dates, subject. */
+/**
+ * Index of the subject among the certificate fields: serial number, algorithm, issuer, validity,
+ * subject.
+ */
 const SUBJECT_PLACE = 4;
 
 interface Element {
   readonly tag: number;
   readonly content: Buffer;
-  /** With its tag and its length. */
+  /** The complete encoding of the element, including its tag and length. */
   readonly whole: Buffer;
 }
 
-/** `certificate`: its DER, which OpenSSL has read before. */
+/**
+ * Returns the subject's distinguished name. `certificate` must be DER that OpenSSL has already
+ * parsed.
+ */
 export function distinguishedName(certificate: Buffer): string {
   const [body] = elementsOf(elementsOf(certificate)[0]!.content);
   const fields = elementsOf(body!.content).filter(({ tag }) => tag !== VERSION_TAG);
@@ -93,7 +118,7 @@ function elementsOf(bytes: Buffer): Element[] {
   return found;
 }
 
-/** A set of attributes, nearly always of one. */
+/** Formats a relative distinguished name: a set of attributes, nearly always with one element. */
 function relativeName({ content }: Element): string {
   return elementsOf(content)
     .map((attribute) => {
@@ -113,7 +138,7 @@ function escaped(text: string): string {
     .replace(/^[ \r]+|[ \r]+$/g, (edge) => edge.replace(/./gs, '\\$&'));
 }
 
-/** As in 1.2.840.113549.1.9.1. */
+/** Formats an encoded OID in dotted notation, such as 1.2.840.113549.1.9.1. */
 function numbersOf(type: Buffer): string {
   const numbers: number[] = [];
   let number = 0;

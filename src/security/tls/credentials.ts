@@ -1,6 +1,7 @@
 /**
- * A certificate, its key and the CAs to trust, read from files and checked before anybody uses them: Node takes
- * most faults without a word and then trusts nobody, or is trusted by nobody.
+ * Loads and validates TLS credentials: a certificate, its private key and the trusted CAs.
+ * Validation is needed because Node.js silently accepts most misconfigurations, and then every
+ * handshake fails.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
@@ -10,22 +11,25 @@ import { invalid, isRollcallError } from '../../model/errors.js';
 import { CREDENTIAL_FILE_BYTES_MAX } from '../../model/limits.js';
 import { identitiesOf, type MemberIdentity, memberUri, proves } from './uri-identity.js';
 
-/** Paths of PEM files. */
+/** Paths of the PEM files with the TLS credentials. */
 export interface CredentialFiles {
-  /** The certificate, and after it those between it and its CA. */
+  /** The leaf certificate, followed by any intermediate certificates. */
   readonly cert: string;
   readonly key: string;
-  /** Whoever has a certificate of one of these is trusted. */
+  /** The trusted CAs. Any certificate signed by one of them is trusted. */
   readonly ca: string;
 }
 
-/** PEM texts as node:tls takes them, and what the certificate says. */
+/**
+ * Validated TLS credentials: PEM strings for node:tls, plus the certificate's identities and
+ * validity period.
+ */
 export interface Credentials {
   readonly cert: string;
   readonly key: Secret;
   readonly ca: string;
   readonly identities: readonly MemberIdentity[];
-  /** When it is good, milliseconds since 1970. */
+  /** Start and end of the certificate's validity period, in milliseconds since the Unix epoch. */
   readonly beginsAt: number;
   readonly expiresAt: number;
 }
@@ -33,8 +37,9 @@ export interface Credentials {
 const KEY = /-----BEGIN ([A-Z ]*)PRIVATE KEY-----[^-]+(?:-[^-]+)*-----END \1PRIVATE KEY-----/;
 
 /**
- * `now`: milliseconds since 1970. `member`: who must be able to prove itself with them. Throws INVALID_ARGUMENT
- * with the file that is wrong and what to do.
+ * Reads and validates TLS credentials. `now` is in milliseconds since the Unix epoch. If `member`
+ * is given, the certificate must identify that member. Throws INVALID_ARGUMENT with the offending
+ * file and a hint.
  */
 export async function readCredentials(
   files: CredentialFiles,
@@ -44,7 +49,7 @@ export async function readCredentials(
   return checkCredentials(await readFiles(files), { files, now, member });
 }
 
-/** Their texts, unchecked. */
+/** Returns the contents of the credential files without validating them. */
 export async function readFiles({ cert, key, ca }: CredentialFiles): Promise<CredentialFiles> {
   const read = await Promise.allSettled([cert, key, ca].map(readText));
   const texts = read.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
@@ -54,10 +59,14 @@ export async function readFiles({ cert, key, ca }: CredentialFiles): Promise<Cre
   throw invalid(problems.map((text) => text.replace('INVALID_ARGUMENT: ', '')).join('; '));
 }
 
-/** Of a small file. Throws INVALID_ARGUMENT when it is none. */
+/**
+ * Reads a small text file. Throws INVALID_ARGUMENT if it is missing, too large or not a regular
+ * file.
+ */
 export async function readText(path: string): Promise<string> {
   try {
-    // Not opened before: a pipe without a writer would never end that.
+    // Call stat before opening the file, because opening a pipe that has no writer would block
+    // forever.
     const found = await stat(path);
     if (!found.isFile()) throw invalid(`${path} is not a file`);
     if (found.size > CREDENTIAL_FILE_BYTES_MAX)
@@ -71,7 +80,7 @@ export async function readText(path: string): Promise<string> {
 }
 
 interface Terms {
-  /** For messages: the texts come from there. */
+  /** Paths that the PEM strings were read from, used in error messages. */
   readonly files: CredentialFiles;
   readonly now: number;
   readonly member: MemberIdentity | undefined;
@@ -100,7 +109,10 @@ export function checkCredentials(texts: CredentialFiles, terms: Terms): Credenti
   };
 }
 
-/** A certificate, with those between it and its CA, and its key, in PEM. `files`: for messages. */
+/**
+ * Parses a PEM certificate chain and its private key, and checks that they match. `files` is used
+ * in error messages.
+ */
 export function pairIn(texts: Pick<CredentialFiles, 'cert' | 'key'>, files: typeof texts) {
   const chain = certificatesIn(texts.cert, files.cert);
   const key = keyIn(texts.key, files.key);
@@ -144,7 +156,10 @@ function checkMember(own: X509Certificate, path: string, member: MemberIdentity)
   throwProblem(path, purposeProblem(own));
 }
 
-/** An old one beside its successor is usual while a CA is replaced. */
+/**
+ * Checks the CA bundle. One valid CA is enough, because an expired CA next to its successor is
+ * normal during CA rotation.
+ */
 function checkAuthorities(all: readonly X509Certificate[], path: string, now: number): void {
   const other = all.find(({ ca }) => !ca);
   if (other !== undefined)
@@ -154,8 +169,9 @@ function checkAuthorities(all: readonly X509Certificate[], path: string, now: nu
 }
 
 /**
- * Members have one trust in common: who would not trust itself has the wrong file. All members may get that at once, and
- * then no link would come up again.
+ * Checks that the certificate chains to one of the trusted CAs. All members share one CA bundle, so
+ * a member that would not trust itself has the wrong file. If that file were deployed to all
+ * members at once, no peer connection could be reestablished.
  */
 function checkTrusted(
   [own, ...between]: readonly X509Certificate[],
@@ -163,7 +179,7 @@ function checkTrusted(
   { cert, ca }: CredentialFiles,
 ): void {
   let last = own!;
-  // Each step takes one of those between.
+  // Each iteration follows one intermediate certificate up the chain.
   for (let step = 0; step <= between.length; step++) {
     const isSigner = (by: X509Certificate) => last.checkIssued(by) && last.verify(by.publicKey);
     if (authorities.some(isSigner)) return;
@@ -179,7 +195,10 @@ function throwProblem(path: string, problem: string | undefined): void {
   if (problem !== undefined) throw invalid(`${path}: ${problem}`);
 }
 
-/** OpenSSL has the last word, as on keys that this machine's settings find too short. */
+/**
+ * Lets OpenSSL make the final check. For example, it rejects keys that are too short for the
+ * system's security settings.
+ */
 function checkUse(pem: CredentialFiles, files: CredentialFiles): void {
   try {
     createSecureContext({ ...pem });
@@ -190,17 +209,19 @@ function checkUse(pem: CredentialFiles, files: CredentialFiles): void {
 
 const BLOCK =
   /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g;
-/** As Node shows them. Members need both: they dial each other. */
+/**
+ * Extended key usages, by the OIDs that Node.js reports. Members need both, because they connect to
+ * each other.
+ */
 const PURPOSES = [
   ['1.3.6.1.5.5.7.3.1', 'serverAuth'],
   ['1.3.6.1.5.5.7.3.2', 'clientAuth'],
 ] as const;
 
 /**
- * Certificates out of PEM texts, and what can be wrong with one alone.
- *
- * At least one. Found by their pattern, so that files put together without a newline are as good: Node would skip
- * what stands there without a word. `path`: for the message of the INVALID_ARGUMENT that it throws.
+ * Parses all certificates in a PEM string; there must be at least one. Blocks are matched by
+ * pattern, so files concatenated without a newline also work (Node.js would silently skip such
+ * certificates). `path` is used in the INVALID_ARGUMENT error.
  */
 export function certificatesIn(
   text: string,
@@ -218,21 +239,27 @@ export function certificatesIn(
   throw invalid(`${path} holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----`);
 }
 
-/** `now`: milliseconds since 1970. */
+/**
+ * Returns an error message if the certificate is expired or not yet valid at `now` (milliseconds
+ * since the Unix epoch).
+ */
 export function datesProblem({ validFrom, validTo }: X509Certificate, now: number) {
   if (Date.parse(validTo) <= now) return `it ended on ${validTo}: make a new one`;
   if (Date.parse(validFrom) <= now) return undefined;
   return `it begins on ${validFrom}: look at the clock of this machine`;
 }
 
-/** Of a member. Without any extended key usage it is good for all. */
+/**
+ * Returns an error message if a member certificate lacks serverAuth or clientAuth. A certificate
+ * without extended key usage is valid for both.
+ */
 export function purposeProblem({ keyUsage }: X509Certificate): string | undefined {
   const missing = PURPOSES.filter(([id]) => keyUsage?.includes(id) === false);
   if (missing.length === 0) return undefined;
   return `its extended key usage lacks ${missing.map(([, name]) => name).join(' and ')}`;
 }
 
-/** On one line. */
+/** Formats the certificate's subject on a single line. */
 export function subjectOf({ subject }: X509Certificate): string {
   return subject?.replaceAll('\n', ', ') || 'no name';
 }

@@ -1,21 +1,24 @@
 /**
- * What TLS says when two sides do not trust each other, as a sentence that says what to do. OpenSSL, Node and
- * gRPC have their own words for the same faults, and each side sees others. Pure.
+ * Translates TLS trust errors into actionable messages. OpenSSL, Node.js and gRPC word the same
+ * failures differently, and each side of a connection sees different errors.
  */
 import type { ErrorReason } from '../../model/errors.js';
 
-/** As `getPeerCertificate()` of a TLS socket gives it; empty when there was none. */
+/**
+ * Certificate fields as returned by `getPeerCertificate()` of a TLS socket. Empty if the peer
+ * presented no certificate.
+ */
 export interface ShownCertificate {
   readonly valid_from?: string;
   readonly valid_to?: string;
   readonly subjectaltname?: string;
 }
 
-/** `who`: the other side, as in "r2:8656". */
+/** Formats an error message. `peer` names the other side, for example "r2:8656". */
 type Sentence = (who: string, shown: ShownCertificate) => string;
 type Row = readonly [seen: RegExp, say: Sentence];
 
-/** Faults of a certificate, in the words of all who find them. */
+/** Patterns for certificate errors, covering the wording of each TLS library. */
 const ENDED = /CERT_HAS_EXPIRED|certificate has expired|validity check failed/i;
 const NOT_BEGUN = /CERT_NOT_YET_VALID|not yet valid/i;
 const OTHER_USE = /INVALID_PURPOSE|unsuitable certificate purpose|unsupported certificate purpose/i;
@@ -23,17 +26,17 @@ const OTHER_HOST =
   /ERR_TLS_CERT_ALTNAME_INVALID|Hostname Verification|does not match SSL server name/i;
 const UNKNOWN_CA =
   /UNABLE_TO_VERIFY_LEAF_SIGNATURE|unable to verify the first certificate|SELF_SIGNED_CERT|self-signed certificate|UNABLE_TO_GET_ISSUER_CERT_LOCALLY|unable to get local issuer/i;
-/** What a plain answer is to whoever expects TLS. */
+/** Errors that a TLS client gets when the other side responds in plaintext. */
 const PLAIN =
   /WRONG_VERSION_NUMBER|wrong version number|does not look like a TLS handshake|NotSslRecord/i;
-/** In ALPN: clients of gRPC came to a port for HTTP, or the other way round. */
+/** ALPN mismatch: a gRPC client connected to an HTTP port, or vice versa. */
 const OTHER_PROTOCOL = /no.application.protocol/i;
 const NOT_SHOWN = /certificate.required|alert handshake failure|Endpoint read failed/i;
 
-/** Which of these a certificate lacks, OpenSSL does not tell. */
+/** Lists every required key usage, because OpenSSL does not report which one is missing. */
 const PURPOSE = 'must be for serverAuth and clientAuth, with the key usage digitalSignature';
 
-/** Faults of the certificate that the other side shows, whichever side it is. */
+/** Messages for errors in the peer's certificate, for both inbound and outbound connections. */
 const SHOWN: readonly Row[] = [
   [
     ENDED,
@@ -60,7 +63,10 @@ const SHOWN: readonly Row[] = [
   ],
 ];
 
-/** Before those above: what only one side sees. */
+/**
+ * Messages for errors that only the dialing side sees. They take precedence over the peer
+ * certificate rules.
+ */
 const DIALLED: readonly Row[] = [
   [
     PLAIN,
@@ -98,17 +104,23 @@ const ACCEPTED: readonly Row[] = [
   [OTHER_PROTOCOL, (who) => `${who} speaks something else than this port: it is meant for another`],
 ];
 
-/** Of a connection to `who` that failed, or was made in spite of it. The error itself, when it is no fault of TLS. */
+/**
+ * Describes a TLS error on an outbound connection to `peer`, whether or not the handshake
+ * completed. For a non-TLS error, returns the original message.
+ */
 export function dialProblem(error: unknown, who: string, shown: ShownCertificate = {}): string {
   return translate(error, { who, shown }, [...DIALLED, ...SHOWN]);
 }
 
-/** Of a connection that `who` made to us: an error, or a socket's `authorizationError`. */
+/**
+ * Describes a TLS error on an inbound connection from `peer`. `error` is an Error or a socket's
+ * `authorizationError`.
+ */
 export function callerProblem(error: unknown, who: string, shown: ShownCertificate = {}): string {
   return translate(error, { who, shown }, [...ACCEPTED, ...SHOWN]);
 }
 
-/** Told to a client whose certificate a member does not accept. */
+/** Messages returned to a client whose certificate the member rejects. */
 const CLIENTS: readonly Row[] = [
   [ENDED, (who, { valid_to: end }) => `the certificate of ${who} ended on ${end}: renew it`],
   [
@@ -129,7 +141,7 @@ const CLIENTS: readonly Row[] = [
   ],
 ];
 
-/** Seen by a client that dials a member. */
+/** Messages for TLS errors that a client gets when it connects to a member. */
 const MEMBERS: readonly Row[] = [
   [
     PLAIN,
@@ -152,12 +164,18 @@ const MEMBERS: readonly Row[] = [
   ],
 ];
 
-/** Why a member does not accept the certificate of a client: a socket's `authorizationError`. */
+/**
+ * Describes why a member rejects a client certificate. `error` is the socket's
+ * `authorizationError`.
+ */
 export function clientProblem(error: unknown, shown: ShownCertificate): string {
   return translate(error, { who: 'this client', shown }, CLIENTS);
 }
 
-/** Why a client cannot use the member at `who`; undefined: it is no fault of TLS. */
+/**
+ * Describes why a client cannot connect to the member at `peer`. Returns undefined if the error is
+ * not a TLS error.
+ */
 export function memberProblem(text: string, who: string): string | undefined {
   return MEMBERS.find(([pattern]) => pattern.test(text))?.[1](who, {});
 }

@@ -1,7 +1,8 @@
 /**
- * Credentials whose files may be replaced at any time, in any manner: by rename, in place, or by the links of
- * Kubernetes. The files are read every few seconds, since notices of the file system miss some of these.
- * What cannot be used is not taken: the old credentials stay, and the log and `problem` say why.
+ * Hot reloading of TLS credentials. The files may be replaced at any time: by rename, in place, or
+ * by a Kubernetes symlink swap. They are polled every few seconds, because file system
+ * notifications miss some of these cases. Invalid files are rejected: the old credentials stay in
+ * use, and the error is logged and exposed as `problem`.
  */
 
 import type { Logger } from '../../lib/environment.js';
@@ -14,12 +15,15 @@ import {
 } from './credentials.js';
 import type { MemberIdentity } from './uri-identity.js';
 
-/** Renewal is usual after two thirds of a certificate's time: with a tenth left, nobody has thought of it. */
+/**
+ * Fraction of the certificate's lifetime that remains when expiry warnings start. Renewal normally
+ * happens after two thirds, so by then it has been forgotten.
+ */
 const LAST_PART = 0.1;
 const REMINDER_MS = 86_400_000;
 
 export interface WatchTerms {
-  /** Who must be able to prove itself with them. */
+  /** The member that the certificate must identify. */
   readonly member?: MemberIdentity;
   readonly log: Logger;
 }
@@ -35,7 +39,10 @@ export class WatchedCredentials {
   #remindedAt = 0;
   #isClosed = false;
 
-  /** Throws INVALID_ARGUMENT when they cannot be used from the start. */
+  /**
+   * Loads the credentials and starts polling. Throws INVALID_ARGUMENT if the initial files are
+   * invalid.
+   */
   static async open(files: CredentialFiles, terms: WatchTerms): Promise<WatchedCredentials> {
     const texts = await readFiles(files);
     return new WatchedCredentials(files, terms, texts);
@@ -53,24 +60,28 @@ export class WatchedCredentials {
     return this.#current;
   }
 
-  /** Why newer files are not taken; undefined: those in use are the newest. */
+  /** The reason why the latest files were rejected, or undefined if they are in use. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  /** Called with new credentials once they are `current`. Returns what ends that. */
+  /**
+   * Calls `listener` after new credentials have become `current`. Returns a function that
+   * unsubscribes.
+   */
   onChange(listener: (credentials: Credentials) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Reads the files now. Never rejects. */
+  /** Reloads the files immediately. Never rejects. */
   async look(): Promise<void> {
     try {
       const texts = await readFiles(this.#files);
       if (!this.#isClosed) this.#take(texts);
     } catch (error) {
-      // Whatever it is: the same files may have come to all members at once, and none may end by them.
+      // Catch every error: the same bad files may have been deployed to all members, and must not
+      // crash them.
       if (!this.#isClosed) this.#refuse((error as Error).message);
     }
     if (!this.#isClosed) this.#remind(Date.now());

@@ -1,17 +1,29 @@
-/** How a connection begins: its first bytes tell who speaks. Nothing is taken from it. */
+/**
+ * Protocol sniffing: peeks at the first bytes of a connection to detect its protocol, without
+ * consuming them.
+ */
 import type { Socket } from 'node:net';
 
-/** The first byte of every message of a TLS handshake; no other protocol of ours begins with it. */
+/**
+ * The first byte of every TLS handshake record. None of the other supported protocols starts with
+ * it.
+ */
 export const TLS_HANDSHAKE = 0x16;
 
 interface Terms {
-  /** Whoever has said nothing by then is sent away. */
+  /** The socket is closed if the client sends nothing within this time. */
   readonly timeoutMs: number;
-  /** Left out: one byte tells. */
+  /**
+   * Returns whether enough bytes have arrived to detect the protocol. By default, one byte is
+   * enough.
+   */
   readonly isEnough?: (beginning: Buffer) => boolean;
 }
 
-/** For the rest of a beginning that came in parts. After that it is judged by what there is. */
+/**
+ * How long to wait for more bytes after a partial read. After that, the protocol is detected from
+ * the bytes received so far.
+ */
 const REST_MS = 200;
 
 export function whenSpoken(
@@ -39,6 +51,6 @@ export function whenSpoken(
   socket.once('close', () => clearTimeout(timer));
   socket.on('error', quit);
   socket.on('data', take);
-  // One that others have used before is paused.
+  // A socket that was sniffed before is paused.
   socket.resume();
 }

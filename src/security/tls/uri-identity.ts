@@ -1,14 +1,14 @@
 /**
- * Who a member or a client is, as its certificate says it: the URI rollcall://CLUSTER/member/NAME or
- * rollcall://CLUSTER/client/NAME among the names of the certificate. The rules are narrow because some TLS clients refuse a
- * whole certificate for a host or a path that they find odd. Pure.
+ * Member and client identities in certificates, encoded as the subject alternative name (SAN) URI
+ * rollcall://CLUSTER/member/NAME or rollcall://CLUSTER/client/NAME. The syntax is strict because
+ * some TLS clients reject an entire certificate if a URI has an unusual host or path.
  */
 import { invalid } from '../../model/errors.js';
 
 export interface MemberIdentity {
-  /** One label of DNS, in lower case. */
+  /** The cluster name: a single lowercase DNS label. */
   readonly cluster: string;
-  /** The name of a member, or ANY. */
+  /** The member name, or ANY_MEMBER. */
   readonly member: string;
 }
 
@@ -17,14 +17,14 @@ export interface ClientIdentity {
   readonly client: string;
 }
 
-/** In the place of a name: the certificate is good for each member of the cluster. */
+/** Wildcard member name: the certificate is valid for every member of the cluster. */
 export const ANY = 'any';
 
 const CLUSTER = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const NAME = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
 const URI_NAME = /^URI:rollcall:\/\/([^/]+)\/(member|client)\/([^/]+)$/;
 
-/** What is wrong with it; undefined: nothing. */
+/** Returns an error message if the cluster name or member name is invalid, otherwise undefined. */
 export function identityProblem({ cluster, member }: MemberIdentity): string | undefined {
   return nameProblem('member', cluster, member);
 }
@@ -39,12 +39,18 @@ function nameProblem(kind: Kind, cluster: string, name: string): string | undefi
   return undefined;
 }
 
-/** Throws INVALID_ARGUMENT for names that some clients would refuse. */
+/**
+ * Returns the SAN URI of a member. Throws INVALID_ARGUMENT for names that some TLS clients would
+ * reject.
+ */
 export function memberUri({ cluster, member }: MemberIdentity): string {
   return uriOf('member', cluster, member);
 }
 
-/** As `memberUri`. */
+/**
+ * Returns the SAN URI of a client. Throws INVALID_ARGUMENT for names that some TLS clients would
+ * reject.
+ */
 export function clientUri({ cluster, client }: ClientIdentity): string {
   return uriOf('client', cluster, client);
 }
@@ -56,14 +62,18 @@ function uriOf(kind: Kind, cluster: string, name: string): string {
 }
 
 /**
- * `names`: `subjectAltName` of Node's X509Certificate, or `subjectaltname` of a socket's peer. Node writes a comma
- * within a name as an escape, so that no name can pass for two. What breaks the rules is nobody.
+ * Extracts the member identities from `names`, which is `subjectAltName` of an X509Certificate or
+ * `subjectaltname` of a socket's peer certificate. Node.js escapes commas within a name, so one
+ * name cannot pose as two. Malformed URIs are ignored.
  */
 export function identitiesOf(names: string | undefined): MemberIdentity[] {
   return named('member', names).map(([cluster, member]) => ({ cluster, member }));
 }
 
-/** As `identitiesOf`, the clients. */
+/**
+ * Extracts the client identities from a certificate's subject alternative names. Malformed URIs are
+ * ignored.
+ */
 export function clientsOf(names: string | undefined): ClientIdentity[] {
   return named('client', names).map(([cluster, client]) => ({ cluster, client }));
 }
@@ -76,7 +86,7 @@ function named(wanted: Kind, names = ''): [cluster: string, name: string][] {
   });
 }
 
-/** Whether they prove that somebody is this member. */
+/** Returns whether any of a certificate's identities authenticates the expected member. */
 export function proves(identities: readonly MemberIdentity[], wanted: MemberIdentity): boolean {
   return identities.some(
     ({ cluster, member }) =>

@@ -1,7 +1,9 @@
 /**
- * Changes that this member judges before they are in the log: large ones that the rules refuse, which would cost every member's disk, and
- * those of the rules themselves. The state here may be behind what was acknowledged to somebody a moment ago. So a mark of a few bytes
- * goes into the log in the place of the change; once it is applied the change is judged again. What its client sends after the change waits meanwhile.
+ * Authorization precheck for writes before they enter the Raft log. It covers large writes that
+ * would be denied, which would waste every member's disk, and changes to the access rules. The
+ * local RBAC state may be stale, so a small no-op barrier is proposed in place of the write, and
+ * the write is checked again once the barrier is applied. Later requests on the same connection
+ * wait meanwhile.
  */
 
 import { decodeWith } from '../../codec/byte-buffer.js';
@@ -61,23 +63,29 @@ const MARK: Sender = {
   ackedSeq: 0,
   identities: [],
 };
-/** Without a quorum no mark is applied. Then the change goes into the log whole, where the rules decide. */
+/**
+ * How long to wait for the barrier, which cannot be applied without a quorum. After that, the write
+ * is proposed as is and authorized when it is applied.
+ */
 const PATIENCE_MS = 1_000;
 
 export class SecondAsking {
   readonly #ports: SecondAskingPorts;
-  /** Whose mark was applied, or not in time. */
+  /** The requests whose barrier was applied or timed out. */
   readonly #marked = new WeakMap<Request, 'applied' | 'late'>();
-  /** By their connection: what came after a change that waits. */
+  /** For each connection, the requests queued behind a write that is waiting for its barrier. */
   readonly #later = new Map<ClientConnection, Request[]>();
-  /** Of all changes that wait. */
+  /** Total size of all waiting writes, in bytes. */
   bytes = 0;
 
   constructor(ports: SecondAskingPorts) {
     this.#ports = ports;
   }
 
-  /** True: it waits behind a change of its connection, and comes again. */
+  /**
+   * Returns true if an earlier write of the connection is waiting for its barrier. The request is
+   * then queued and resubmitted later, or rejected if the queue is full.
+   */
   takes(connection: ClientConnection, request: Request): boolean {
     if (this.#later.size === 0 || request.type === 'touch') return false;
     const later = this.#later.get(connection);
@@ -93,7 +101,10 @@ export class SecondAsking {
     return true;
   }
 
-  /** What speaks against a change of the rules; 'waiting': it comes again when the state here is certain. */
+  /**
+   * Checks whether a change to the access rules is safe. Returns 'waiting' if the request will be
+   * resubmitted once the local state is up to date.
+   */
   harm(connection: ClientConnection, request: WriteRequest): Failure | 'waiting' | undefined {
     if (request.kind !== 'setRule' && request.kind !== 'removeRule') return undefined;
     if (this.#marked.has(request)) return harmOf(request, connection.speaker, this.#ports);
@@ -101,7 +112,10 @@ export class SecondAsking {
     return 'waiting';
   }
 
-  /** Why the rules refuse this change; 'waiting': it comes again when that is certain. */
+  /**
+   * Returns the denial if the access rules reject this write. Returns 'waiting' if the request will
+   * be resubmitted once the local state is up to date.
+   */
   refusal(
     connection: ClientConnection,
     request: WriteRequest,
@@ -117,7 +131,10 @@ export class SecondAsking {
     return 'waiting';
   }
 
-  /** Asked first: where nothing is enforced, no body is decoded for it. A namespace is closed to some in any case. */
+  /**
+   * Cheap first check that avoids decoding the body when rules are not enforced. A namespace can
+   * deny some clients in any mode.
+   */
   #mayBeRefused({ namespace, identities }: Sender): boolean {
     const { tree } = this.#ports.state;
     return (
@@ -126,7 +143,7 @@ export class SecondAsking {
     );
   }
 
-  /** It comes again, once all that was under way before it is applied here, or that takes too long. */
+  /** Proposes a barrier, and resubmits the request when the barrier is applied or times out. */
   #wait(connection: ClientConnection, request: WriteRequest): void {
     const { changes, clock, host } = this.#ports;
     const waiting: Request[] = [];
@@ -149,7 +166,10 @@ interface MarkReader {
   readonly untilMs: number;
 }
 
-/** A request of the member itself that changes nothing: once it is applied, all that was in the log before it is. */
+/**
+ * Proposes a no-op entry on behalf of the member. Once it is applied, all earlier log entries have
+ * been applied too.
+ */
 export function addMark(
   changes: Changes,
   host: ConnectionHost,
@@ -168,9 +188,15 @@ interface CertaintyPorts extends Pick<SecondAskingPorts, 'clock' | 'host'> {
   readonly reads: Reads;
 }
 
-/** Without a quorum nothing is certain: then what is known here decides. Clients leave a member that is silent for 450 ms. */
+/**
+ * Timeout of the barrier read, which needs a quorum. After that, the local state decides. It is
+ * short because clients abandon a member that does not respond for 450 ms.
+ */
 const JUDGEMENT_MS = 200;
-/** Answered when this member has applied all that was acknowledged by now. */
+/**
+ * A linearizable read that completes once this member has applied every write acknowledged before
+ * it started.
+ */
 export const CERTAIN_READ: ReadRequest = {
   type: 'read',
   id: 0,
@@ -181,21 +207,25 @@ export const CERTAIN_READ: ReadRequest = {
 };
 
 /**
- * The rules here may be behind a grant that was acknowledged at another member a moment ago. So whoever would be refused for want of
- * it waits until this member has applied all that was acknowledged by then, and is judged once more. All who wait share one
- * read on each session tick: however many strangers come, they cost no more than that.
+ * Defers authorization denials until the local state is up to date, because a grant may just have
+ * been acknowledged by another member. The client is then authorized again. All waiting clients
+ * share one linearizable read per session tick, which bounds the load that unauthorized clients can
+ * cause.
  */
 export function createCertainty({ clock, reads, host }: CertaintyPorts) {
   let waiting: (() => void)[] = [];
   let count = 0;
   return {
-    /** Calls `judge` once, later; at once where too many wait already. */
+    /**
+     * Calls `recheck` once, after the next barrier read, or immediately if too many calls are
+     * already waiting.
+     */
     ask(judge: () => void): void {
       if (count >= STRANGERS_CALLS_MAX) return judge();
       count++;
       waiting.push(judge);
     },
-    /** Once per session tick. */
+    /** Starts one barrier read for all waiting rechecks. Called once per session tick. */
     tick(): void {
       if (waiting.length === 0) return;
       const judges = waiting;
@@ -212,7 +242,10 @@ export function createCertainty({ clock, reads, host }: CertaintyPorts) {
   };
 }
 
-/** Of a service's instances: more than this may be more than the others can carry. */
+/**
+ * A rule change needs confirmation if it deregisters more than this fraction of a service's
+ * instances, because the rest might be overloaded.
+ */
 const LOSSES_SHARE_MAX = 0.3;
 
 const KEEP_SERVERS =
@@ -222,9 +255,10 @@ const CLOSE_PORTS =
   '(--allow-unauthenticated-peers, `allowUnauthenticatedPeers`)';
 
 /**
- * Changes of the rules of access that do harm which whoever asks may not know of: he is told what, and asks again with a word that
- * he accepts it. The member that takes the request looks, whatever the door, and only once it knows all that was acknowledged. It is no
- * condition of the change itself: what members want at their own ports is a setting of each, and stands in no log.
+ * Detects access rule changes with dangerous side effects. The caller is told the consequences and
+ * must repeat the request with explicit confirmation. The receiving member runs this check for
+ * every protocol, after its state is up to date. It is not part of applying the change, because
+ * peer authentication is a per-member setting that is not in the log.
  */
 function harmOf(
   request: WriteRequest,
@@ -235,7 +269,7 @@ function harmOf(
   if (change === undefined) return undefined;
   const { tree } = state;
   const { rights } = tree;
-  // He is refused when it is applied, and learns nothing here.
+  // An unauthorized caller is denied when the change is applied, and must not learn anything here.
   if (rights.mode === 'enforce' && !rights.may(identities, 'admin', root)) return undefined;
   const { accepts } = request;
   const isClosing = enforces(change) && rights.mode !== 'enforce';
@@ -248,7 +282,10 @@ function harmOf(
   return harm === undefined ? undefined : notApplied('CONFIRMATION_REQUIRED', harm);
 }
 
-/** Rules hold for clients. A member is trusted wholly, so whoever may join as one stands above them. */
+/**
+ * Describes the members whose peer ports may accept unauthenticated joins. Access rules apply only
+ * to clients, so a process that can join as a member bypasses them.
+ */
 function describeOpenPorts(members: readonly MemberView[]): string | undefined {
   const nameAll = (some: readonly MemberView[]) => some.map(({ status }) => status.name).join(', ');
   const silent = members.filter(({ reachable }) => !reachable);

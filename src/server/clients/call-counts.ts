@@ -30,8 +30,9 @@ export class ClusterCallCounts {
   }
 
   /**
-   * If not all services fit, those with the most failures in the whole cluster are kept: without
-   * this member's successful calls, the others would overestimate their error rate.
+   * Recomputes the counts to share. If not all services fit, those with the most failures in the
+   * whole cluster are kept: without this member's successful calls, the other members would
+   * overestimate their error rate.
    */
   refresh(): void {
     const { calls } = this.#deps;
@@ -46,7 +47,10 @@ export class ClusterCallCounts {
       });
   }
 
-  /** `service` is a full name. The counts of an unreachable member are left out: they never age. */
+  /**
+   * Returns the cluster-wide call counts of a service, given its full name. Unreachable members are
+   * excluded, because their counts would never expire.
+   */
   of(service: string): CallWindow {
     const { calls, peers, clock } = this.#deps;
     let { requests, failures, windowMs } = calls.recent(service);

@@ -1,7 +1,9 @@
 /**
- * How calls to services went, as callers have told this member: by service and minute, and for a while by instance. Lives in memory
- * only, and knows nothing of what other members were told. Invariant: what a report says is added once to its service, or not at all;
- * nothing is kept of services that are not on the roll, or for which the reporter lacks `report`.
+ * Call statistics that clients have reported to this member, per service and minute, and for recent
+ * minutes also per instance. They are kept only in memory and do not include reports sent to other
+ * members. Invariant: a report is added to its service exactly once or not at all. Nothing is
+ * stored for services that are not in the catalog, or for which the reporter lacks the `report`
+ * permission.
  */
 
 import { mayHaveMore, shownBy, Tally } from '../../admission/fair-share.js';
@@ -39,14 +41,20 @@ import type { AttachOptions } from '../service.js';
 import type { Gate } from './read-authorizer.js';
 
 const MINUTE_MS = 60_000;
-/** In place of an id: of several that are not told apart. */
+/**
+ * Placeholder instance ID for the combined statistics of instances that are not tracked
+ * individually.
+ */
 const OTHERS = '';
 
-/** What a cell takes beside its steps and its name, and each step: measured. */
+/**
+ * Measured memory overhead of one statistics cell (excluding its name and histogram buckets), and
+ * of each bucket.
+ */
 const CELL_BYTES = 250;
 const STEP_BYTES = 12;
 
-/** Who reports. */
+/** The client that sends a call report. */
 interface Speaker {
   readonly identities: readonly string[];
   readonly holder: string;
@@ -64,7 +72,7 @@ const NONE: CallsPage = {
 
 interface Service {
   readonly times: CallTimes;
-  /** By id. */
+  /** Call statistics per instance ID. */
   readonly instances: Map<string, CallTimes>;
   callers: number;
 }
@@ -77,14 +85,20 @@ interface CallsPorts {
 
 export class Calls {
   readonly #ports: CallsPorts;
-  /** Between the minutes of this member and those of the day, so that members have the same. */
+  /**
+   * Offset from the monotonic clock to wall-clock minute boundaries, so that all members use the
+   * same minutes.
+   */
   readonly #offsetMs: number;
-  /** Oldest first. */
+  /** Per-minute buckets, oldest first. */
   readonly #minutes: Minute[] = [];
-  /** By the full name of the service, since this member began or had heard nothing of it for an hour: for metrics. */
+  /**
+   * Cumulative statistics for metrics, by full service name. They reset when the member restarts or
+   * the service has had no reports for an hour.
+   */
   readonly #totals = new Map<string, CallTimes>();
   readonly #split: SplitCalls;
-  /** Reports, and those of which something was not believed. */
+  /** Number of reports received, and number of those that were rejected in whole or in part. */
   readonly figures = { taken: 0, refused: 0 };
 
   constructor(ports: CallsPorts) {
@@ -177,17 +191,20 @@ export class Calls {
     return this.#minutes.slice(-2).filter(({ number }) => number >= now - 1);
   }
 
-  /** Since this member counts them, by the full names of their services. */
+  /** Cumulative statistics since this member started counting, by full service name. */
   get totals(): ReadonlyMap<string, CallTimes> {
     return this.#totals;
   }
 
-  /** About. */
+  /** Approximate memory use in bytes. */
   get bytes(): number {
     return this.#minutes.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** The gate logs a denial; that of a split service is also counted, for `rollout status`. */
+  /**
+   * Checks the `report` permission. The authorizer logs denials; for a split service they are also
+   * counted, for `rollout status`.
+   */
   #authorize({ identities }: Speaker, full: string, report: ServiceReport): boolean {
     const path = servicePath(full);
     const isKnown = this.#totals.has(full) || this.#ports.state.tree.stat(path) !== undefined;
@@ -216,7 +233,10 @@ export class Calls {
     return true;
   }
 
-  /** On the roll, or gone from it so lately that its last calls still come. */
+  /**
+   * Returns whether the instance is registered, or left so recently that its last calls are still
+   * being reported.
+   */
   #isInstance({ instances }: Service, full: string, id: string): boolean {
     if (id === OTHERS || instances.has(id)) return true;
     const { tree } = this.#ports.state;
@@ -251,7 +271,10 @@ export class Calls {
     return minute;
   }
 
-  /** The oldest instances go first, then the oldest minutes. The present one has a bound of its own. */
+  /**
+   * Enforces the memory limit by dropping the oldest per-instance data first, then the oldest
+   * minutes. The current minute has its own limit.
+   */
   #trim(): void {
     let { bytes } = this;
     for (const minute of this.#minutes.slice(0, -1)) {
@@ -263,9 +286,15 @@ export class Calls {
   }
 }
 
-/** What a connection has reported of late. */
+/**
+ * Per-connection state for call reports: rate limits, and the services already reported in this
+ * minute.
+ */
 export class Reporter {
-  /** Twice as often as is usual, and a few at once: one that closes says what is left. */
+  /**
+   * Allows twice the normal report rate plus a small burst, because a closing client flushes its
+   * remaining statistics.
+   */
   readonly #usual = new Ration(CALL_REPORT_MS / 2, 4);
   readonly #soon = new Ration(CALL_REPORT_MS, CALL_REPORTS_SOON_MAX);
   #minute = 0;
@@ -275,7 +304,7 @@ export class Reporter {
     return this.#usual.takes(nowMs) || (services.some(hasNewFailed) && this.#soon.takes(nowMs));
   }
 
-  /** In this minute. */
+  /** Returns whether this is the connection's first report for the service in the given minute. */
   isFirst(minute: number, service: string): boolean {
     if (minute !== this.#minute) this.#services.clear();
     this.#minute = minute;
@@ -289,7 +318,7 @@ class Minute {
   readonly number: number;
   readonly services = new Map<string, Service>();
   bytes = 0;
-  /** Bytes, by who made them necessary. */
+  /** Memory use in bytes, per quota key of the client that caused it. */
   readonly #held = new Tally();
   #hasInstances = false;
 
@@ -297,7 +326,10 @@ class Minute {
     this.number = number;
   }
 
-  /** Undefined: there is no room for another one of this holder. */
+  /**
+   * Returns the statistics of a service, creating them if needed. Returns undefined if the client
+   * has used up its memory share.
+   */
   service(full: string, holder: string): Service | undefined {
     const found = this.services.get(full);
     if (found !== undefined || !this.#mayHaveMore(holder)) return found;
@@ -307,7 +339,10 @@ class Minute {
     return service;
   }
 
-  /** Where there is no room for more of this holder, that of all others: there is one for each service. */
+  /**
+   * Returns the statistics of an instance, creating them if needed. If the client has used up its
+   * memory share, returns the service's shared overflow entry.
+   */
   instance({ instances }: Service, id: string, holder: string): CallTimes {
     const told = this.#mayHaveMore(holder) ? id : OTHERS;
     const found = instances.get(told);
@@ -326,7 +361,7 @@ class Minute {
     if (steps > 0) this.#grow(steps * STEP_BYTES, holder);
   }
 
-  /** Gives the bytes that are free now. */
+  /** Drops the per-instance statistics and returns the number of bytes freed. */
   dropInstances(): number {
     if (!this.#hasInstances) return 0;
     this.#hasInstances = false;
@@ -350,7 +385,7 @@ class Minute {
   }
 }
 
-/** Over some minutes. */
+/** Call statistics summed over several minutes. */
 class Sum {
   readonly times = new CallTimes();
   callers = 0;
@@ -393,7 +428,9 @@ function hasNewFailed({ instances }: ServiceReport): boolean {
   return instances.some(({ isNew, times }) => isNew && times!.failures > 0);
 }
 
-/** All of it or nothing: who miscounts one service miscounts others. */
+/**
+ * Validates a report as a whole: if one service's data is invalid, the rest is not trusted either.
+ */
 function isSensible(services: readonly ServiceReport[]): boolean {
   let rows = 0;
   for (const { service, instances } of services) {
@@ -415,12 +452,13 @@ interface Told {
 }
 
 /**
- * How the two versions of split services fare, by who reports. Invariant: only calls count that were made under the share that
- * is in force, and nothing is held of a service that is not split.
+ * Call statistics for the old and new version of split services, per reporter. Invariant: only
+ * calls made under the current traffic split are counted, and nothing is stored for a service that
+ * is not split.
  */
 class SplitCalls {
   readonly #state: State;
-  /** By the full name of the service. */
+  /** Split statistics by full service name. */
   readonly #services = new Map<string, Told>();
 
   constructor(state: State) {
@@ -474,7 +512,10 @@ class SplitCalls {
     };
   }
 
-  /** Under the present share; undefined: the service is not split. */
+  /**
+   * Returns the entry for the service's current traffic split, or undefined if the service is not
+   * split.
+   */
   #toldOf(full: string): Told | undefined {
     const split = splitOf(this.#state.tree.settings(full)?.settings);
     if (split === undefined) {

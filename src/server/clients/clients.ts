@@ -1,6 +1,6 @@
 /**
- * Everything that a member keeps for its clients, put together: connections, their requests, sessions and watches.
- * The core tells it when to work; what is applied reaches it through the parts that it shows.
+ * Wires up the client-facing part of a member: connections, requests, sessions and watches. The
+ * member core drives it, and feeds applied entries into the components that it exposes.
  */
 
 import { SERVICES_ROOT } from '../../codec/instance.js';
@@ -32,7 +32,7 @@ interface ClientsPorts {
   readonly changes: IntakePorts['changes'] & PulsePorts['changes'];
   readonly countdowns: SessionsPorts['countdowns'];
   readonly events: {
-    /** There is something to do at the end of this turn, or in another one. */
+    /** Schedules processing at the end of this event-loop iteration or in a later one. */
     wake(): void;
     sessionEnded(cause: string): void;
     lacked(lack: Lack): void;
@@ -89,7 +89,7 @@ export function joinClients(
     callCounts,
     healthOf,
     connections: connections as ReadonlySet<ClientConnection>,
-    /** For requests of the member itself, which come from no client. */
+    /** Connection host for the member's internal requests, which have no client. */
     host,
     attach(options: AttachOptions, sink: Sink): ClientConnection {
       const openedAtMs = clock.nowMs();
@@ -98,12 +98,18 @@ export function joinClients(
       pulse.greet(connection, openedAtMs);
       return connection;
     },
-    /** The end of a turn: whatever can be answered is, and all that there is to tell is handed over. */
+    /**
+     * Runs at the end of an event-loop iteration: serves all reads that are ready and flushes
+     * pending deliveries.
+     */
     answer(): void {
       reads.run(flushing.due);
       flushing.run();
     },
-    /** Another state is in force: watches are shown it when their connections take it. */
+    /**
+     * Called after the state machine was replaced. Watches resync to the new state as their
+     * connections have capacity.
+     */
     stateReplaced(): void {
       watches.replaceTree(state.tree);
       for (const connection of connections)
@@ -115,13 +121,14 @@ export function joinClients(
 interface FlushingPorts {
   readonly clock: Clock;
   readonly watches: WatchHub;
-  /** There is more to do in another turn. */
+  /** Schedules another event-loop iteration for the remaining work. */
   wake(): void;
 }
 
 /**
- * The end of a turn for the connections: which of them have something to hand over, and the next page of
- * history or snapshot for those that lag. However many are told of a change, ticks and heartbeats go on meanwhile.
+ * Flushes connections at the end of an event-loop iteration, and sends lagging watches their next
+ * page of history or snapshot. The work is time-sliced, so ticks and heartbeats continue however
+ * many clients must be notified.
  */
 export class Flushing {
   readonly #ports: FlushingPorts;
@@ -141,7 +148,7 @@ export class Flushing {
     this.#due.delete(connection);
   }
 
-  /** Connections with something to hand over, or that moved on. */
+  /** The connections that have pending deliveries or have made progress. */
   get due(): Iterable<ClientConnection> {
     return this.#due;
   }
@@ -158,7 +165,7 @@ export class Flushing {
     const hadRoom = connection.hasRoom;
     connection.flush(nowMs);
     if (connection.isBlocked) return;
-    // One page a turn: the next one follows, unless the sink is full by then.
+    // Send one page per iteration. The next one follows unless the send buffer is full by then.
     const isBehind = connection.laggingCount > 0;
     const mayReadOn = (isLagging || !hadRoom) && connection.workCount > 0;
     if (isBehind || mayReadOn) this.add(connection);
@@ -173,24 +180,30 @@ export interface PulsePorts {
   readonly changes: { takeOverdue(nowMs: number): Slot[] };
   readonly reports: SessionReports;
   readonly gate: Pick<Gate, 'note' | 'isStranger'>;
-  /** What this member shows may be wrong, or not move on: its disk has stalled, or the states differ. */
+  /**
+   * Returns true if this member's state may be wrong or stuck: its disk has stalled, or member
+   * states have diverged.
+   */
   isUnsound(): boolean;
   members(): readonly MemberView[];
 }
 
-/** The others tell a member that has just started where they are. One that has not by then is away. */
+/**
+ * How long a newly started member waits to learn the other members' client addresses. Members that
+ * have not reported by then are treated as down.
+ */
 const MEMBERS_TOLD_MS = 2_000;
 
 /**
- * What a member does by the clock for those connected to it. On every tick: ends requests whose deadline has come.
- * On every session tick: says STALE or LIVE and where the members are, sends bookmarks and signs of life.
+ * Periodic work for client connections. On every tick, it fails requests whose deadline has passed.
+ * On every session tick, it sends STALE or LIVE, member addresses, bookmarks and keepalives.
  */
 export class Pulse {
   readonly #ports: PulsePorts;
   readonly #bookmarkMs: number;
   #bookmarkAtMs = 0;
   #isStale = true;
-  /** Of the rules of access when connections were last looked at. */
+  /** Version of the access rules against which the connections were last checked. */
   #era: object;
   readonly #startedMs: number;
   #members: MembersFound = { type: 'members', addresses: [] };
@@ -202,7 +215,7 @@ export class Pulse {
     this.#startedMs = ports.clock.nowMs();
   }
 
-  /** A new connection learns at once that no leader stands behind this member. */
+  /** Tells a new connection immediately if this member is not confirmed by a leader. */
   greet(connection: ClientConnection, nowMs: number): void {
     this.#isStale = this.#mayMislead(nowMs);
     if (this.#isStale) this.#tell(connection, nowMs);
@@ -230,8 +243,9 @@ export class Pulse {
   }
 
   /**
-   * After a change of the rules: a client that may no longer watch is told so, or it would trust its old view. Before rules are
-   * enforced it is reported: who only watches asks for nothing again, and would be missed.
+   * After a rule change, disconnects clients that may no longer watch, so that they do not keep
+   * trusting a stale view. While rules are not yet enforced, the denial is only reported, because a
+   * client that only watches sends no requests and would otherwise go unnoticed.
    */
   #dismissUnwelcome(): void {
     const { connections, state } = this.#ports;
@@ -252,7 +266,10 @@ export class Pulse {
     }
   }
 
-  /** Tells everyone connected whether a leader with a quorum stands behind this member (contract 8). */
+  /**
+   * Tells every connection whether this member is confirmed by a leader with a quorum, and sends
+   * bookmarks (contract 8).
+   */
   #showConfirmation(nowMs: number): void {
     const { connections, state } = this.#ports;
     const { revision } = state.tree;
@@ -266,7 +283,10 @@ export class Pulse {
         connection.push({ type: 'bookmark', revision });
   }
 
-  /** A client may stay for months, while one member after the other is replaced: when its own goes, it must know those that are there. */
+  /**
+   * Sends the current member addresses to clients. A client may stay connected while all other
+   * members are replaced, and needs their addresses to fail over.
+   */
   #showMembers(nowMs: number): void {
     const { connections, gate, members } = this.#ports;
     const all = members().map(({ status }) => status.clientAddress);

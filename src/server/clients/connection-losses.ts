@@ -4,13 +4,19 @@ import type { Departure } from '../../model/audit-records.js';
 import { MOVEMENT_OF } from '../../model/cluster-events.js';
 import type { Revision } from '../../model/ids.js';
 
-/** The revision at which each present instance was created, by id. */
+/** The currently registered instances with their create revisions, by instance ID. */
 type Present = ReadonlyMap<string, { readonly createRevision: Revision }>;
 
-/** Valid until the service's instances change. */
+/**
+ * Computes how many instances a service has lost. Must be rebuilt when the service's instances
+ * change.
+ */
 export class Losses {
   readonly #last: Departure | undefined;
-  /** The instances that are still gone, each with how much smaller the service is than before it left. */
+  /**
+   * The lost instances that have not returned, each with how much the service has shrunk since just
+   * before it left.
+   */
   readonly #losses: readonly { readonly time: number; readonly shrinkage: number }[];
 
   /** `departures` are ordered oldest first. `now` is in milliseconds since 1970. */
@@ -28,7 +34,10 @@ export class Losses {
       });
   }
 
-  /** A new instance makes up for a lost one whatever its id, so a crash loop counts only once. */
+  /**
+   * Returns the number of lost instances at `now`. Any new instance offsets a lost one regardless
+   * of its ID, so a crash loop counts only once.
+   */
   at(now: number): Pick<HealthInput, 'lost' | 'lastDeparture'> {
     const recent = this.#losses.filter(({ time }) => now - time < DEPARTURE_WINDOW_MS);
     const shrinkage = Math.max(0, ...recent.map((loss) => loss.shrinkage));
@@ -44,7 +53,7 @@ function isLoss({ reason }: Departure): boolean {
   return MOVEMENT_OF[reason] === 'lost';
 }
 
-/** Counts the instances that joined after a revision, except those that only came back. */
+/** Counts the instances that joined after a revision, excluding those that only re-registered. */
 function countNew(
   present: Present,
   departures: ReadonlyMap<string, Departure>,

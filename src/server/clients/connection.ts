@@ -1,7 +1,7 @@
 /**
- * One connection of a client, from the member's side: what it asked and has not been answered, and what
- * waits to be handed to its sink. On an ordered connection answers leave in the order of the requests, so a
- * read keeps its place among the writes (contract C5).
+ * The member's side of a client connection: its pending requests and the deliveries waiting to be
+ * written to its sink. On an ordered connection, responses are sent in request order, so reads stay
+ * ordered relative to writes (contract C5).
  */
 
 import { holderOf } from '../../admission/fair-share.js';
@@ -31,32 +31,40 @@ import { isResumed, type Subscriber, type Watch } from '../watches/watch.js';
 import { Reporter } from './call-stats.js';
 import { atShownPath } from './queries.js';
 
-/** A request under way. Reads and watch starts carry their `work`; changes wait for their outcome. */
+/**
+ * An in-flight request. Reads and watch starts carry the request in `work`; writes only wait for
+ * their outcome.
+ */
 export interface Slot {
   readonly connection: ClientConnection;
   readonly id: number;
   readonly deadlineMs: number;
-  /** Who asked. */
+  /** The client's identities at the time of the request. */
   readonly identities: readonly string[];
   work: ReadRequest | WatchStart | undefined;
-  /** Reads: this member must have applied so far. Infinity until the leader named it. */
+  /**
+   * For reads: the log index that this member must have applied first. Infinity until the leader
+   * has returned the read index.
+   */
   index: number;
-  /** Set once, when there is an answer. */
+  /** The response. Set exactly once. */
   done: Delivery | undefined;
-  /** What the answer takes, about. */
+  /** Approximate size of the response in bytes. */
   bytes: number;
-  /** Ordered connections: its answer has left, and those of all before it. */
+  /**
+   * On ordered connections: true once this response and all earlier ones have moved to the outbox.
+   */
   hasLeft: boolean;
-  /** Its neighbours among all reads that wait for an answer. */
+  /** Links in the doubly linked list of all pending reads. */
   earlier: Slot | undefined;
   later: Slot | undefined;
   isListed: boolean;
 }
 
-/** Who is told what happens on a connection. */
+/** Receives the requests and lifecycle events of client connections. */
 export interface ConnectionHost {
   handle(connection: ClientConnection, request: Request): void;
-  /** It has something to deliver at the end of this turn. */
+  /** Schedules the connection for a flush at the end of this event-loop iteration. */
   markDirty(connection: ClientConnection): void;
   closed(connection: ClientConnection): void;
 }
@@ -65,17 +73,20 @@ interface ConnectionOptions extends AttachOptions {
   readonly openedAtMs: number;
 }
 
-/** A sign of life for open requests: the SDK moves after 450 ms of silence. */
+/**
+ * Keepalive interval while requests are pending. The SDK switches to another member after 450 ms
+ * without a message.
+ */
 const PROGRESS_MS = 250;
 
 export class ClientConnection implements Attachment, Subscriber {
   readonly ordered: boolean;
   readonly followsMembers: boolean;
   readonly isInternal: boolean;
-  /** As it was told last. */
+  /** The member addresses that were last sent to this client. */
   members: MembersFound | undefined;
   readonly speaker: Speaker;
-  /** Kept by the watch hub. */
+  /** The connection's active watches, maintained by the watch hub. */
   readonly watches = new Map<number, Watch>();
   rollWatchCount = 0;
   #reporter: Reporter | undefined;
@@ -84,20 +95,26 @@ export class ClientConnection implements Attachment, Subscriber {
   #isClosed = false;
   #wasPeerClosed = false;
   readonly #slots = new Fifo<Slot>();
-  /** Reads of an unordered connection that could be answered: they wait for nothing but room. */
+  /** Reads on an unordered connection that are ready and only wait for send capacity. */
   readonly unaryReads = new Fifo<Slot>();
-  /** Its client takes no answers: none is looked up, so that nothing is kept for it. */
+  /**
+   * True while the client is not consuming responses. Reads are not executed then, so that no
+   * results pile up in memory.
+   */
   #areReadsHeld = false;
   #openCount = 0;
   #workCount = 0;
   #outbox: Delivery[] = [];
-  /** Of the answers in it. */
+  /** Approximate size of the responses in the outbox. */
   #outboxBytes = 0;
   #urgent: Delivery[] = [];
   #deliveredAtMs: number;
   #isBlocked = false;
   #laggingCount = 0;
-  /** Bytes of pages, history and answers that this turn has put before its sink, about. */
+  /**
+   * Approximate bytes of snapshot pages, event history and responses queued for the sink in this
+   * event-loop iteration.
+   */
   #turnBytes = 0;
   #isStale = false;
   #behindSinceMs: number | undefined;
@@ -116,32 +133,41 @@ export class ClientConnection implements Attachment, Subscriber {
     return this.#isClosed;
   }
 
-  /** Closed, and by the client's side: its disconnect grace is due. */
+  /**
+   * True if the client closed the connection, in which case the session's disconnect grace period
+   * applies.
+   */
   get wasPeerClosed(): boolean {
     return this.#wasPeerClosed;
   }
 
-  /** Open requests, answered ones excluded. */
+  /** Number of requests that have no response yet. */
   get openCount(): number {
     return this.#openCount;
   }
 
-  /** Of these, reads and watch starts. */
+  /** Number of pending requests that are reads or watch starts. */
   get workCount(): number {
     return this.#workCount;
   }
 
-  /** The sink was full: answers wait in their slots and watches fall back on the history until it drains. */
+  /**
+   * True under backpressure: until the sink drains, responses wait in their slots and watches fall
+   * back to the event history.
+   */
   get isBlocked(): boolean {
     return this.#isBlocked;
   }
 
-  /** Watches that still read from the history. No answer may overtake what they have not been told. */
+  /**
+   * Number of watches that are still catching up from the event history. Responses must not
+   * overtake their undelivered events.
+   */
   get laggingCount(): number {
     return this.#laggingCount;
   }
 
-  /** What it was told last of the leader behind this member: STALE, or LIVE. */
+  /** True if the last status sent to the client was STALE, false if it was LIVE. */
   get isStale(): boolean {
     return this.#isStale;
   }
@@ -150,23 +176,28 @@ export class ClientConnection implements Attachment, Subscriber {
     return !this.#isBlocked && this.#laggingCount === 0;
   }
 
-  /** More pages may be handed to its sink in this turn; after it the sink says how much it still holds. */
+  /**
+   * Whether more pages may be queued in this event-loop iteration. Afterwards, the sink's buffer
+   * size decides.
+   */
   get hasRoom(): boolean {
     return this.#turnBytes < ATTACHMENT_UNSENT_BYTES_MAX && !this.#isBackedUp;
   }
 
-  /** The answers that wait fill what one turn may hand over. */
+  /**
+   * True if the responses in the outbox have reached the byte limit for one event-loop iteration.
+   */
   get #isBackedUp(): boolean {
     return this.#outboxBytes >= ATTACHMENT_UNSENT_BYTES_MAX;
   }
 
-  /** Most connections report no calls. */
+  /** The call report limiter, created lazily because most connections never report calls. */
   get reporter(): Reporter {
     this.#reporter ??= new Reporter();
     return this.#reporter;
   }
 
-  // ---- The client's side ----
+  // ---- Called by the protocol adapter ----
 
   submit(requests: readonly Request[]): void {
     for (const request of requests) {
@@ -205,9 +236,9 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#host.closed(this);
   }
 
-  // ---- Requests and their answers ----
+  // ---- Requests and responses ----
 
-  /** A request begins: its slot keeps its place in the order of answers. */
+  /** Registers a new request. The returned slot reserves its position in the response order. */
   open(id: number, deadlineMs: number, work?: ReadRequest | WatchStart): Slot {
     const slot: Slot = {
       connection: this,
@@ -229,7 +260,10 @@ export class ClientConnection implements Attachment, Subscriber {
     return slot;
   }
 
-  /** The answer is there; it leaves when everything before it has left. `bytes`: what it takes, about. */
+  /**
+   * Sets a request's response, which is sent after all earlier responses. `bytes` is its
+   * approximate size.
+   */
   complete(slot: Slot, delivery: Delivery, bytes = 0): void {
     if (slot.done !== undefined || this.#isClosed) return;
     slot.done = delivery;
@@ -246,12 +280,18 @@ export class ClientConnection implements Attachment, Subscriber {
     this.complete(slot, { type: 'failure', id: slot.id, ...failure, retryAfterMs });
   }
 
-  /** Answers a request that never got a slot. On an ordered connection it takes its place all the same. */
+  /**
+   * Rejects a request that has no slot yet. On an ordered connection, the rejection is still sent
+   * in request order.
+   */
   refuse(id: number, failure: Failure): void {
     this.fail(this.open(id, 0), failure);
   }
 
-  /** The oldest request without an answer, when it is one that this member itself can answer now. */
+  /**
+   * Returns the oldest pending request if it is a read or watch start that this member can serve
+   * now.
+   */
   nextWork(appliedIndex: number): Slot | undefined {
     if (!this.ordered) return this.#areReadsHeld ? undefined : this.#nextUnaryRead();
     if (this.#isBlocked) return undefined;
@@ -262,21 +302,24 @@ export class ClientConnection implements Attachment, Subscriber {
     return this.#laggingCount === 0 || isResumed(head.work) ? head : undefined;
   }
 
-  /** Those that have failed meanwhile are passed over. */
+  /** Dequeues the next unary read, skipping those that have failed in the meantime. */
   #nextUnaryRead(): Slot | undefined {
     let slot = this.unaryReads.shift();
     while (slot?.done !== undefined) slot = this.unaryReads.shift();
     return slot;
   }
 
-  /** Whether everything that came before it has been answered, and could leave. */
+  /** Returns whether all earlier requests have been completed and their responses released. */
   isNext(slot: Slot): boolean {
     if (!this.mayAnswer) return false;
     this.release();
     return !this.#isBackedUp && this.#slots.peek() === slot;
   }
 
-  /** Reads that came before this request and have no answer yet. When its own answer has left, there are none. */
+  /**
+   * Yields the pending reads that precede this request. There are none once its own response has
+   * been released.
+   */
   *workBefore(slot: Slot): Iterable<Slot> {
     if (slot.hasLeft) return;
     for (const earlier of this.#slots) {
@@ -285,15 +328,17 @@ export class ClientConnection implements Attachment, Subscriber {
     }
   }
 
-  /** Reads and watch starts without an answer, oldest first. */
+  /** Yields the pending reads and watch starts, oldest first. */
   *openWork(): Iterable<Slot> {
     for (const slot of this.#slots)
       if (slot.work !== undefined && slot.done === undefined) yield slot;
   }
 
-  // ---- What it is told ----
+  // ---- Deliveries to the client ----
 
-  /** Next in the ordered outbox (events, answers of unordered connections). */
+  /**
+   * Appends a delivery to the outbox. Used for events, and for responses on unordered connections.
+   */
   push(delivery: Delivery): void {
     if (this.#isClosed) return;
     this.#outbox.push(delivery);
@@ -305,7 +350,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.push(page);
   }
 
-  /** Overtakes everything queued here: touch answers, staleness. */
+  /** Queues a delivery ahead of the outbox. Used for touch responses and staleness notices. */
   pushUrgent(delivery: Delivery): void {
     if (this.#isClosed) return;
     this.#urgent.push(delivery);
@@ -317,20 +362,26 @@ export class ClientConnection implements Attachment, Subscriber {
     this.push({ type: 'sessionEnded', cause });
   }
 
-  /** No leader stands behind this member. */
+  /** Tells the client that this member is not confirmed by a leader. */
   showStale(ageMs: number): void {
     this.pushUrgent({ type: 'stale', ageMs });
     this.#isStale = true;
   }
 
-  /** LIVE promises that everything up to it was told: who lags or is full learns it afterwards. */
+  /**
+   * Sends LIVE, which promises that all events up to `revision` were delivered. A lagging or
+   * blocked connection gets it later.
+   */
   showLive(revision: Revision): void {
     if (!this.mayAnswer) return;
     this.push({ type: 'live', revision });
     this.#isStale = false;
   }
 
-  /** When it stopped keeping up with what it watches, as far as `noteBehind` has seen; undefined: it keeps up. */
+  /**
+   * The time at which `updateLag` first saw the connection fall behind its watches. Undefined while
+   * it keeps up.
+   */
   get behindSinceMs(): number | undefined {
     return this.#behindSinceMs;
   }
@@ -340,7 +391,7 @@ export class ClientConnection implements Attachment, Subscriber {
     else this.#behindSinceMs ??= nowMs;
   }
 
-  /** To whoever has waited in silence for long. */
+  /** Sends a keepalive if the client has pending requests and has received nothing for a while. */
   showProgress(nowMs: number): void {
     const isWaiting = this.#openCount > 0 && this.ordered;
     if (isWaiting && nowMs - this.#deliveredAtMs >= PROGRESS_MS)
@@ -355,14 +406,20 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#laggingCount--;
   }
 
-  /** Its watches have something to read in the history, in the next turns. */
+  /**
+   * Schedules the connection, so that its watches catch up from the event history in the next
+   * iterations.
+   */
   readOn(): void {
     this.#host.markDirty(this);
   }
 
-  // ---- The end of a turn ----
+  // ---- Flushing ----
 
-  /** Hands over what may leave. Touch answers leave even when the sink is full. */
+  /**
+   * Writes the deliveries that are ready to the sink. Touch responses are written even if the sink
+   * is full.
+   */
   flush(nowMs: number): void {
     this.#turnBytes = 0;
     if (this.mayAnswer) this.release();
@@ -387,7 +444,10 @@ export class ClientConnection implements Attachment, Subscriber {
     return !this.#isBlocked;
   }
 
-  /** LIVE and bookmarks speak of this moment: when they cannot be delivered now, they are dropped (contract 8). */
+  /**
+   * Drops queued LIVE messages and bookmarks. They describe the current moment, so they must not be
+   * delivered late (contract 8).
+   */
   #dropCalm(): void {
     this.#outbox = this.#outbox.filter(({ type }) => {
       if (type === 'live') this.#isStale = true;
@@ -395,7 +455,10 @@ export class ClientConnection implements Attachment, Subscriber {
     });
   }
 
-  /** Moves the answers at the head of the order to the outbox, up to `last` and as many as a turn takes. */
+  /**
+   * Moves the leading completed responses to the outbox, up to `last` and within the byte limit per
+   * iteration.
+   */
   release(last?: Slot): void {
     for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
       if (this.#isBackedUp) return;
@@ -404,7 +467,10 @@ export class ClientConnection implements Attachment, Subscriber {
     }
   }
 
-  /** The same for answers older than a revision, before which its watches have been told everything. */
+  /**
+   * Like `release`, but only for responses older than `revision`. The watches have received all
+   * events before that revision.
+   */
   releaseOlder(revision: Revision): void {
     for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
       const isNewer = 'revision' in head.done && head.done.revision >= revision;
@@ -413,7 +479,10 @@ export class ClientConnection implements Attachment, Subscriber {
     }
   }
 
-  /** The next request is a watch from before this revision: it must begin before anything of the revision is told. */
+  /**
+   * Returns whether the next request resumes a watch from before `revision`. That watch must start
+   * before any event of the revision is delivered.
+   */
   beginsBefore(revision: Revision): boolean {
     const head = this.#slots.peek();
     if (head?.work === undefined || head.done !== undefined) return false;
@@ -429,8 +498,8 @@ export class ClientConnection implements Attachment, Subscriber {
 }
 
 /**
- * What a client in a namespace is told, with paths and names as it knows them. Its questions and their answers are placed where
- * they are answered (`queries.ts`), changes and theirs in the tree (`state/state-machine.ts`).
+ * Converts the paths and names in a delivery to the form that a client in a namespace sees. Read
+ * responses are converted in `queries.ts`, and write outcomes in `state/state-machine.ts`.
  */
 function shownDelivery(delivery: Delivery, root: string): Delivery {
   switch (delivery.type) {
@@ -456,7 +525,10 @@ function shownDelivery(delivery: Delivery, root: string): Delivery {
   }
 }
 
-/** Who watches the same place shares what is told of it, so that a door encodes it once. */
+/**
+ * Cache of converted event batches. Watchers of the same path share one batch, so that a protocol
+ * adapter encodes it only once.
+ */
 const shown = new WeakMap<EventBatch, EventBatch>();
 
 function shownBatch(batch: EventBatch): EventBatch {
@@ -470,8 +542,8 @@ function shownBatch(batch: EventBatch): EventBatch {
 }
 
 /**
- * Who speaks over a connection: its identities, and the session that it is attached to. Changes of a session come
- * numbered; one that was turned away must come again before any later one (contract C5).
+ * The identities of a connection and the session that it is attached to. A session's writes carry
+ * sequence numbers, and a rejected write must be resent before any later one (contract C5).
  */
 export class Speaker {
   #identities!: readonly string[];
@@ -479,13 +551,13 @@ export class Speaker {
   #holder: string | undefined;
   #session: SessionId = NO_SESSION;
   #epoch = 0;
-  /** The seq that must come next; 0 until the first after attaching. */
+  /** The next expected sequence number. 0 until a session is attached. */
   #nextSeq = 0;
   #ackedSeq = 0;
-  /** Of the namespace that it is in. */
+  /** Root path of the connection's namespace. */
   readonly root: string;
   readonly hidesSuspects: boolean;
-  /** Why the session that it spoke for is gone, or another connection's. */
+  /** Why the connection lost its session: it ended, or moved to another connection. */
   #end: SessionEnd | undefined;
 
   constructor(who: Pick<AttachOptions, 'identities' | 'namespace' | 'hidesSuspects'>) {
@@ -498,18 +570,21 @@ export class Speaker {
     return this.#identities;
   }
 
-  /** The same for all that have the same identities: they may see the same. */
+  /**
+   * Cache key that is equal for all connections with the same identities, and therefore the same
+   * permissions.
+   */
   get identityKey(): string {
     return this.#identityKey;
   }
 
-  /** To whom what he has is counted. */
+  /** The quota key against which this client's resource use is counted. */
   get holder(): string {
     this.#holder ??= holderOf(this.#identities);
     return this.#holder;
   }
 
-  /** NO_SESSION while it is attached to none. */
+  /** The attached session, or NO_SESSION if there is none. */
   get session(): SessionId {
     return this.#session;
   }
@@ -544,12 +619,18 @@ export class Speaker {
     this.#end = cause;
   }
 
-  /** A change with this seq was taken; an earlier one was sent again. */
+  /**
+   * Records that the write with this sequence number was accepted. A lower number is a resend and
+   * changes nothing.
+   */
   took(seq: number): void {
     if (seq === this.#nextSeq) this.#nextSeq++;
   }
 
-  /** Why a change with this seq cannot be taken; 0: it is of no session. */
+  /**
+   * Returns an error if a write with this sequence number cannot be accepted. A `seq` of 0 means
+   * that the write has no session.
+   */
   seqProblem(seq: number): Failure | undefined {
     if (seq === 0) return undefined;
     if (this.#session === NO_SESSION) return this.#sessionProblem();

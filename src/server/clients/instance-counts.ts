@@ -1,6 +1,7 @@
 /**
- * How many instances of a service are in which state, and since when that is so. A service is counted when somebody asks for it
- * first; from then on each change is. Invariant: the counts are those of the tree as it is now.
+ * Per-service counts of instances by state, and the time of their last change. A service is counted
+ * on first request and then updated incrementally. Invariant: the counts always match the current
+ * tree.
  */
 
 import type { HealthInput } from '../../catalog/service-health.js';
@@ -26,14 +27,14 @@ const ALL = {
 
 export class RollCounts {
   readonly #state: State;
-  /** By the path of each. */
+  /** The counts of each tracked service, by service path. */
   readonly #counted = new Map<string, Counted>();
 
   constructor(state: State) {
     this.#state = state;
   }
 
-  /** `time`: the stamp of their entry. */
+  /** Updates the counts from applied events. `time` is the timestamp of their log entry. */
   applied(events: readonly TreeEvent[], time: number): void {
     if (this.#counted.size === 0) return;
     for (const event of events) {
@@ -43,17 +44,20 @@ export class RollCounts {
     }
   }
 
-  /** Another state is in force. */
+  /** Drops all counts. Called when the state machine is replaced. */
   forget(): void {
     this.#counted.clear();
   }
 
-  /** `service`: its full name. */
+  /** Returns the instance counts of a service, given its full name. */
   of(service: string): StateCounts {
     return this.#of(service);
   }
 
-  /** `service` is a full name; `now` is in milliseconds since 1970. */
+  /**
+   * Returns the inputs for a service's health evaluation. `service` is a full name, and `now` is in
+   * milliseconds since the Unix epoch.
+   */
   healthInputOf(service: string, now: number): Omit<HealthInput, 'calls'> {
     return this.#of(service).healthInput(() => this.#state.tree.departures(service), now);
   }
@@ -101,7 +105,10 @@ class Counted implements StateCounts {
     return { up, starting, draining, down, suspect, expected, ...this.#losses.at(now) };
   }
 
-  /** A service is short since somebody has said that there are to be more. */
+  /**
+   * Sets the expected instance count. A change resets `since`, because the service may only now be
+   * below the expected count.
+   */
   expect(expected: number, time: number): void {
     if (expected !== this.#expected) this.since = time;
     this.#expected = expected;
@@ -139,12 +146,18 @@ const FIELDS = {
   SUSPECT: 'suspect',
 } as const satisfies Record<ShownState, Exclude<keyof StateCounts, 'since'>>;
 
-/** Of the node of a service, which holds its settings. */
+/**
+ * Reads the expected instance count from the data of a service node, which holds the service
+ * settings.
+ */
 function expectedIn(data: Uint8Array = NOTHING): number {
   return expectedOf(decodeSettings(data)?.fields ?? {});
 }
 
-/** Undefined: the node holds no instance. */
+/**
+ * Returns the state and create revision of an instance node, or undefined if the node is not an
+ * instance.
+ */
 function entryOf(node: Parameters<typeof decodeInstance>[0]): Entry | undefined {
   const instance = decodeInstance(node);
   return instance && { state: shownState(instance), createRevision: instance.createRevision };

@@ -1,6 +1,7 @@
 /**
- * Reads of the state as it is now, by whoever has the asker's identities. When they may run is decided
- * elsewhere. What the asker may not read is left out of lists, and refused when it was asked for by name.
+ * Executes read queries against the current state with the client's permissions. `reads.ts` decides
+ * when a query may run. Items that the client may not read are omitted from lists, and denied if
+ * requested by name.
  */
 
 import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
@@ -46,23 +47,35 @@ interface Asker extends PointAsker {
   readonly healthOf: HealthReader;
 }
 
-/** What roles must allow. 'anyRole': whoever has none would take an empty list for all there is. */
+/**
+ * The RBAC permission that a query requires. 'anyRole' means that the client needs some role;
+ * otherwise it would mistake a filtered, empty list for the real one.
+ */
 type Need = readonly [Verb, string] | 'anyRole' | undefined;
 
-/** Of one kind of question. Left out: each place is asked about by itself, or the answer leaves out what may not be read. */
+/**
+ * Handler for one query type. If `requiredPermission` and `aclPaths` are omitted, `execute`
+ * authorizes each path itself or filters out unreadable items.
+ */
 interface Row<Question> {
-  /** With full paths and names from here on. Doors need not have looked at them. Left out: it has none. */
+  /**
+   * Converts the query's namespace-relative paths and names to full ones. The protocol adapter may
+   * not have validated them. Omitted if the query has none.
+   */
   readonly place?: (query: Question, root: string) => Question;
   readonly need?: (query: Question, asker: Asker) => Need;
-  /** The nodes whose lists must let the asker read, or nothing below them is answered. */
+  /** Returns the nodes whose ACLs must grant read access. Otherwise the whole query is denied. */
   readonly lists?: (query: Question, root: string) => readonly string[];
-  /** With paths and names as the asker knows them. */
+  /** Executes the query. Paths and names in the response are relative to the client's namespace. */
   readonly answer: (tree: Tree, query: Question, asker: Asker) => Answer;
 }
 
 type Of<Type extends Query['type']> = Query & { readonly type: Type };
 
-/** About a node that must let the asker read it, by its list too. */
+/**
+ * Defaults for a query on a node that both the client's roles and the node's ACL must allow it to
+ * read.
+ */
 const OF_LISTED = {
   place: withPath,
   need: ({ path }: { readonly path: string }): Need => ['read', path],
@@ -201,7 +214,7 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
   departures: {
     ...OF_SERVICE,
     lists: ({ service, id }) => {
-      // An instance that is gone has no list of its own any more.
+      // A deregistered instance no longer has an ACL of its own.
       const path = servicePath(service);
       return id === '' ? [path] : [path, instancePath(service, id)];
     },
@@ -238,7 +251,7 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
     answer: (tree, _, { root }) => ({ type: 'rules', rules: rulesOf(tree, root) }),
   },
   previewRegister: {
-    // What it needs is decided as for the registration itself.
+    // No permission is listed here, because the preview is authorized like the registration itself.
     answer: (tree, { body, time }, { identities, root }) => {
       const request = { kind: body.kind, session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
       const sender = { ...request, identities, namespace: namespaceOf(root) };
@@ -263,7 +276,10 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
   },
 };
 
-/** `asked`: with the paths and names of the asker's namespace, and so is the answer. */
+/**
+ * Authorizes and executes a query. Paths and names in the request and the response are relative to
+ * the client's namespace.
+ */
 export function evaluate(tree: Tree, asked: Query, asker: Asker): Answer {
   const row = QUERIES[asked.type] as unknown as Row<Query>;
   const { identities, root } = asker;
@@ -294,7 +310,10 @@ function operateNamespace(_: Query, { root }: Asker): Need {
   return ['operate', root];
 }
 
-/** Most reads are such: they are not copied where nothing changes. */
+/**
+ * Converts the query's path to a full path. This is the hot path, so the query is not copied if the
+ * path is unchanged.
+ */
 function withPath<Question extends { readonly path: string }>(query: Question, root: string) {
   const path = fullPath(root, query.path);
   return path === query.path ? query : { ...query, path };
@@ -304,7 +323,7 @@ function withService<Question extends { readonly service: string }>(query: Quest
   return { ...query, service: fullName(root, query.service) };
 }
 
-/** Empty: from the first on. */
+/** Converts a pagination cursor to its full form. An empty cursor means "from the start". */
 function placeAfter(after: string, full: typeof fullPath, root: string): string {
   return after === '' ? '' : full(root, after);
 }
@@ -313,7 +332,7 @@ function ofShownService<Item extends { readonly service: string }>(item: Item): 
   return { ...item, service: shownName(item.service) };
 }
 
-/** Roles must allow it, and the node's own list. */
+/** Explains an access decision. Both the roles and the node's ACL must allow the access. */
 function verdictOf(
   tree: Tree,
   { verb, path }: Of<'explain'>,
@@ -334,19 +353,26 @@ function limitsOf({ limit }: { readonly limit: number }, { identities }: Asker) 
 
 type Page = { readonly nodes: readonly TreeNode[]; readonly more: boolean };
 
-/** `page`: undefined when there is no such node. */
+/**
+ * Builds the response for a page of nodes. `page` is undefined if the parent node does not exist.
+ */
 function listNodes(page: Page | 'denied' | undefined, path: string, asker: Asker): Answer {
   if (page === 'denied') return denied(path, asker);
   return { type: 'nodes', nodes: page?.nodes.map(atShownPath), more: page?.more ?? false };
 }
 
-/** Whether something is of this namespace, and not of an earlier one of its name. */
+/**
+ * Returns a predicate that excludes records from an earlier, deleted namespace with the same name.
+ */
 function isSince(tree: Tree, root: string): (record: { readonly revision: Revision }) => boolean {
   const since = tree.stat(root)?.createRevision ?? NO_INDEX;
   return ({ revision }) => revision > since;
 }
 
-/** Among the latest of all: what an address was stands in data that is read for it. */
+/**
+ * Searches the most recent departures by instance ID or address. Older ones are skipped, because
+ * each record must be decoded to get its address.
+ */
 function listLeft(tree: Tree, find: string, { identities, root }: Asker): Departure[] {
   const isNews = root === ROOT ? () => true : isSince(tree, root);
   const isShown = ({ facts }: RecordedDeparture) =>
@@ -364,7 +390,7 @@ function listLeft(tree: Tree, find: string, { identities, root }: Asker): Depart
     );
 }
 
-/** The mode is the same for all namespaces. */
+/** Returns the access rules of a namespace, plus the enforcement mode, which is cluster-wide. */
 function rulesOf({ rights }: Tree, root: string): readonly NamedRule[] {
   const own = rights.rules(root);
   if (root === ROOT) return own;
@@ -391,7 +417,7 @@ function listSuspects(
   { service, after, limit }: Of<'suspects'>,
   { identities }: Asker,
 ): Answer {
-  // An unlisted suspect has no node, so its row keeps the node's access list.
+  // An unlisted suspect has no node, so its row stores the node's ACL.
   const isReadable = ({ path, row }: SuspectInfo) =>
     tree.mayRead(path, identities) &&
     (permits(row.acl, READ, identities) || tree.rights.isAdmin(identities, path));
@@ -448,7 +474,7 @@ function viewSession(
   return { type: 'session', session: info, paths: page.paths.map(shownPath), more: page.more };
 }
 
-/** Acts whose subject is a path. */
+/** Audit actions whose subject is a path rather than a name. */
 const PATH_ACTIONS: ReadonlySet<AuditAction> = new Set(['quota', 'forget']);
 
 function listActs(tree: Tree, { before, limit, withValues }: Of<'audit'>, asker: Asker): Answer {
@@ -466,7 +492,9 @@ function listActs(tree: Tree, { before, limit, withValues }: Of<'audit'>, asker:
   return { type: 'audit', ...all };
 }
 
-/** Of values that he may read, or might if they were there. */
+/**
+ * Lists changes to node values that the client may read, or could read if the nodes still existed.
+ */
 function listChanges(
   tree: Tree,
   asked: Pick<ChangesRequest, 'before' | 'limit'>,
@@ -478,9 +506,13 @@ function listChanges(
   return { entries: shown, more };
 }
 
-/** Of two pages whose entries are all of different revisions, as many as one holds. */
+/**
+ * Merges pages into one of at most `limit` entries, newest first. All entries must have distinct
+ * revisions.
+ */
 function latestOf(pages: readonly ChangesPage[], limit: number): ChangesPage {
-  // What one of them has not shown yet may be newer than the rest of the other.
+  // Stop where a truncated page ends: its next entries may be newer than the remaining entries of
+  // the other page.
   const ends = pages.map(({ entries, more }) => (more ? entries.at(-1)!.revision : 0));
   const reached = Math.max(...ends);
   const all = pages.flatMap(({ entries }) => entries).sort((a, b) => b.revision - a.revision);
@@ -493,12 +525,12 @@ function pageLimit(wanted: number): number {
 }
 
 /**
- * Questions about one place each, so cheap that many may be asked together: one by one or several, each is
- * answered, or denied, as if alone.
+ * Context for point reads, which concern a single path and are cheap enough to batch. In a batch,
+ * each read is authorized and answered independently.
  */
 interface PointAsker extends Registrant {
   readonly gate: Pick<Gate, 'problem'>;
-  /** Of the namespace that he is in. */
+  /** Root path of the client's namespace. */
   readonly root: string;
   readonly hidesSuspects?: boolean;
 }
@@ -518,12 +550,15 @@ function countVisible(tree: Tree, path: string, asker: PointAsker) {
   return count - tree.hidden.countBelow(path, (step) => tree.isListedFor(step, asker.identities));
 }
 
-/** `what` he may not read, or lacks. */
+/**
+ * Builds a denial response. `subject` is the unreadable path or a description of the missing
+ * permission.
+ */
 function denied(what: string, { root }: Pick<PointAsker, 'root'>): Answer {
   return { type: 'denied', what: shownText(root, what) };
 }
 
-/** As the asker knows it. */
+/** Returns the item with its path relative to the client's namespace. */
 export function atShownPath<Item extends { readonly path: string }>(item: Item): Item {
   const path = shownPath(item.path);
   return path === item.path ? item : { ...item, path };
@@ -581,8 +616,8 @@ function readPoints(tree: Tree, queries: readonly PointRead[], asker: PointAsker
 }
 
 /**
- * Whoever may register sees his own instance without `read`, and whether the way to it is there: clients of ZooKeeper look
- * before they make it.
+ * A client with the `register` permission may read its own instance without `read`, and may check
+ * whether the parent nodes exist. ZooKeeper clients do this check before they create the node.
  */
 function mayLookAsRegistrant(tree: Tree, { type, path }: PointRead, asker: Registrant): boolean {
   if (tree.rights.mode === 'open' || type === 'names') return false;
@@ -593,7 +628,10 @@ function mayLookAsRegistrant(tree: Tree, { type, path }: PointRead, asker: Regis
     : tree.rights.mayRegisterBelow(asker.identities, path);
 }
 
-/** Whoever may list the parent sees the stat there. */
+/**
+ * Checks the ACLs for a point read. A client that may list the parent may also read the node's
+ * stat.
+ */
 function mayLook(tree: Tree, { type, path }: PointRead, identities: readonly string[]): boolean {
   if (tree.isListedFor(path, identities)) return true;
   const parent = parentPath(path);
@@ -601,8 +639,8 @@ function mayLook(tree: Tree, { type, path }: PointRead, identities: readonly str
 }
 
 /**
- * How much an answer is, for the bounds of what is put before a connection. What it takes on the wire, about; only
- * those that carry data or many names count.
+ * Estimates the wire size of a response, for the per-connection send limits. Only responses that
+ * carry node data or many names are counted.
  */
 export function bytesOf(answer: Answer): number {
   switch (answer.type) {

@@ -1,4 +1,7 @@
-/** Where roles are asked about what does not pass the log: reads, watches, and what doors answer by themselves. */
+/**
+ * RBAC authorization for operations that do not go through the Raft log: reads, watches, and
+ * requests that protocol adapters serve themselves.
+ */
 
 import { broughtIn } from '../../admission/fair-share.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
@@ -11,9 +14,9 @@ import type { Access } from '../service.js';
 
 export interface Lack {
   readonly identities: readonly string[];
-  /** For people. */
+  /** Human-readable reason for the denial. */
   readonly why: string;
-  /** False: the cluster only reports it. */
+  /** False if the request was allowed anyway, because the rules are in report-only mode. */
   readonly isRefused: boolean;
 }
 
@@ -93,7 +96,10 @@ export class Gate implements Access {
     return this.#state.tree.rights.era;
   }
 
-  /** While rules are only tried out, it is to be said of whom they would refuse something. */
+  /**
+   * Whether authorization depends on client addresses. Also true in report mode, where denials must
+   * name the affected client.
+   */
   get heedsAddresses(): boolean {
     const { tree } = this.#state;
     return tree.namesAddresses || tree.rights.mode === 'report';
@@ -107,7 +113,9 @@ export class Gate implements Access {
     return this.#state.tree.rights.issuers;
   }
 
-  /** Reports a missing grant. Answers why the request is refused; undefined while rules are not enforced. */
+  /**
+   * Reports a missing grant. Returns the denial reason, or undefined while rules are not enforced.
+   */
   note(identities: readonly string[], why: string): string | undefined {
     const isRefused = this.#state.tree.rights.mode === 'enforce';
     this.#noted({ identities, why, isRefused });

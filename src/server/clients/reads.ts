@@ -1,10 +1,11 @@
 /**
- * Reads and watch starts under way. A linearizable read waits for a read index from a quorum-confirmed
- * leader and until this member has applied that far; a session read only for its floor. On an ordered
- * connection it also waits for its turn among the requests before it. Work is proportional to what can
- * run, however much waits.
+ * Schedules pending reads and watch starts. A linearizable read waits for a read index from a
+ * quorum-confirmed leader, and then until this member has applied that index. A session read waits
+ * only for its minimum revision. On an ordered connection, a read also waits for the requests
+ * before it. The cost is proportional to the reads that can run, not to those waiting.
  *
- * Invariant: a read runs only when slot.index ≤ applied index and its turn has come.
+ * Invariant: a read runs only when slot.index ≤ the applied index and it is next in its
+ * connection's order.
  */
 
 import { Lanes } from '../../admission/fair-share.js';
@@ -32,28 +33,34 @@ interface ReadsPorts {
   readonly healthOf: HealthReader;
   readonly gate: Gate;
   readonly clock: Clock;
-  /** There is more to do in another turn. */
+  /** Schedules another event-loop iteration for the remaining work. */
   wake(): void;
 }
 
-/** Reads that have failed and still wait to be reached, at most, besides one for each open one. */
+/**
+ * Number of already failed reads that may remain in the heap, plus one per pending read, before the
+ * heap is compacted.
+ */
 const FORGOTTEN_MAX = 1_000;
 
 export class Reads {
   readonly #ports: ReadsPorts;
-  /** Everything without an answer, for deadlines. */
+  /** All requests without a response, tracked for their deadlines. */
   readonly #open = new OpenSlots();
-  /** Linearizable reads of this turn, to share one question. */
+  /**
+   * Reads from this event-loop iteration that need a read index. They will share one ReadIndex
+   * request.
+   */
   #unasked: Slot[] = [];
-  /** Questions without an answer: of the round under way and of the next one. */
+  /** Batches of reads waiting for a read index: one for the current round and one for the next. */
   readonly #questions = new Set<Slot[]>();
   #lastQuestion: Slot[] = [];
   #lastQuestionRound = -1;
-  /** The index is known; waiting to have applied it. */
+  /** Reads whose read index is known but not applied yet. */
   readonly #behind = new IndexQueue();
-  /** With a read whose index is applied. */
+  /** Connections that have a read whose index has been applied. */
   readonly #ready: DueConnections;
-  /** When the next deadline may be over. */
+  /** Lower bound for the earliest deadline of a pending request. */
   #dueMs = Number.POSITIVE_INFINITY;
   #hasClosed = false;
 
@@ -73,23 +80,27 @@ export class Reads {
   addWatch(slot: Slot, request: WatchStart): void {
     this.track(slot);
     const start = startOf(request);
-    // Behind, or told a revision of another history: only a leader knows which.
+    // The start revision is ahead of this member. Only the leader can tell whether this member lags
+    // or the revision is from another cluster epoch.
     if (start > this.#ports.state.tree.revision) this.#unasked.push(slot);
     else this.#place(slot, start);
   }
 
-  /** A request that is no read, for its deadline; end it with `finish`. */
+  /**
+   * Tracks a request's deadline. Also used for requests other than reads; complete it with
+   * `finish`.
+   */
   track(slot: Slot): void {
     this.#open.add(slot);
     this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
   }
 
-  /** A connection is gone, and with it what it asked. */
+  /** Notes that a connection has closed, so that the next sweep drops its pending requests. */
   closed(): void {
     this.#hasClosed = true;
   }
 
-  /** `bytes`: what the answer takes, about. */
+  /** Completes a request. `bytes` is the approximate size of the response. */
   finish(slot: Slot, delivery: Delivery, bytes = 0): void {
     this.#open.delete(slot);
     slot.connection.complete(slot, delivery, bytes);
@@ -100,24 +111,29 @@ export class Reads {
     slot.connection.fail(slot, failure);
   }
 
-  /** Nothing is shown from now on. */
+  /** Fails all pending reads. Called when this member stops serving. */
   failAll(failure: Failure): void {
     for (const slot of [...this.#open]) this.fail(slot, failure);
   }
 
-  /** Reads that wait for this member to catch up, those that have failed meanwhile included. */
+  /**
+   * Number of reads waiting for this member to catch up, including those that have already failed.
+   */
   get behind(): number {
     return this.#behind.length;
   }
 
-  /** Reads that wait for a leader to answer for them. */
+  /** Number of reads waiting for a read index from the leader. */
   get unconfirmed(): number {
     let count = this.#unasked.length;
     for (const slots of this.#questions) count += slots.length;
     return count;
   }
 
-  /** One question for all linearizable reads and early watches that came in before the next round begins. */
+  /**
+   * Requests one read index for all reads, and watches with a future start revision, that arrive
+   * before the next round starts.
+   */
   ask(): void {
     if (this.#unasked.length === 0) return;
     const { rounds } = this.#ports;
@@ -137,8 +153,9 @@ export class Reads {
   }
 
   /**
-   * What this cluster has not reached by now nobody has seen in it: the revision is of another history, and says
-   * nothing here. A read goes without it, a watch begins anew.
+   * Handles the read index for a request. A requested revision above the read index cannot come
+   * from this cluster epoch, so it is ignored: a read proceeds without it, and a watch restarts
+   * with a resync.
    */
   #answered(slot: Slot, index: Revision): void {
     const { work } = slot;
@@ -154,7 +171,10 @@ export class Reads {
     }
   }
 
-  /** Runs whatever can run now: what was reached, and what waited for its turn on connections that moved. */
+  /**
+   * Runs all reads that are ready: those whose index is now applied, and those that waited for
+   * earlier requests on `activeConnections`.
+   */
   run(moved: Iterable<ClientConnection>): void {
     const applied = this.#ports.state.tree.revision;
     for (let slot = this.#behind.take(applied); slot !== undefined; ) {
@@ -166,14 +186,16 @@ export class Reads {
   }
 
   /**
-   * A change of an ordered connection is about to be applied: reads that came before it are answered
-   * first, and watches begin, so that they keep their place (contract C5). No round is needed: the change was
-   * proposed after they came, so whatever was complete by then has a lower index and is applied.
+   * Called before a write of an ordered connection is applied. Runs the reads and watch starts that
+   * preceded it, to preserve request order (contract C5). No ReadIndex round is needed: the write
+   * was proposed after they arrived, so everything completed by then has a lower index and is
+   * applied.
    */
   runBefore(slot: Slot | undefined): void {
     if (slot === undefined || slot.connection.workCount === 0 || !slot.connection.ordered) return;
     const { connection } = slot;
-    // What has been answered leaves the order first: each change of a long pipeline would pass over all of it.
+    // Release completed responses first; otherwise each write in a long pipeline would rescan all
+    // of them.
     if (connection.mayAnswer) connection.release();
     for (const earlier of [...connection.workBefore(slot)]) this.#keepPlace(earlier);
   }
@@ -184,22 +206,27 @@ export class Reads {
     if (work?.type === 'read') {
       if (work.minRevision <= revision) this.#perform(slot);
     } else if (work !== undefined && startOf(work) <= revision) {
-      // The answer that the watch has begun must leave before its first events.
+      // The watch's start response must be sent before its first events.
       if (connection.isNext(slot)) this.#perform(slot);
-      // It is started later, when its turn has come, and told everything from here on.
+      // Pin the start revision: the watch starts later, in request order, and receives every event
+      // from here on.
       else if (work.start === 'now') slot.work = { ...work, start: revision };
     }
   }
 
-  /** This change came with a fetched state: reads before it cannot be answered from the state that they were due at. */
+  /**
+   * Fails the reads that precede a write which arrived as part of a fetched checkpoint, because the
+   * state that they should see is no longer available.
+   */
   failBefore(slot: Slot, failure: Failure): void {
     if (!slot.connection.ordered || slot.connection.workCount === 0) return;
     for (const earlier of slot.connection.workBefore(slot)) this.fail(earlier, failure);
   }
 
   /**
-   * Costs nothing while no deadline has come and no connection was closed. A unary read that could be answered waits for its
-   * own client to take earlier answers: how long is for the client to say, and the door ends the call then.
+   * Fails requests past their deadline and drops those of closed connections. Returns immediately
+   * if there are none. A unary read that is ready but waits for its client to consume earlier
+   * responses is exempt: the client's own deadline applies, and the protocol adapter enforces it.
    */
   sweep(nowMs: number): void {
     if (nowMs < this.#dueMs && !this.#hasClosed) return;
@@ -213,7 +240,8 @@ export class Reads {
       else this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
     }
     for (const slots of this.#questions) keepOpen(slots);
-    // Answered ones are dropped when they are reached, or here, when most of them are answered.
+    // Completed reads leave the heap when their index is reached, or here once they are the
+    // majority.
     if (this.#behind.length > 2 * this.#open.size + FORGOTTEN_MAX) this.#behind.keep(isOpen);
   }
 
@@ -229,7 +257,10 @@ export class Reads {
     this.#ready.add(connection);
   }
 
-  /** As many as the connection has room for, and the turn time; the others follow when it has been flushed. */
+  /**
+   * Runs a connection's ready reads until its send capacity or the time slice is used up. The rest
+   * run after the next flush.
+   */
   #runReady(connection: ClientConnection, applied: number): void {
     while (connection.hasRoom) {
       const slot = connection.nextWork(applied);
@@ -271,7 +302,8 @@ export class Reads {
           return this.fail(slot, notApplied('DENIED', text));
         }
         this.finish(slot, { type: 'outcome', id, outcome: { type: 'done' }, revision });
-        // No more than this one: later answers may be newer than what the watch has yet to tell (contract W10).
+        // Release only up to this response: later ones may be newer than the events that the watch
+        // has yet to deliver (contract W10).
         connection.release(slot);
         return watches.start(connection, work);
       }
@@ -289,7 +321,7 @@ function startOf({ start }: WatchStart): number {
   return typeof start === 'number' ? start : 0;
 }
 
-/** In place. */
+/** Removes completed slots, and slots of closed connections, from the array in place. */
 function keepOpen(slots: Slot[]): void {
   let kept = 0;
   for (const slot of slots) if (isOpen(slot)) slots[kept++] = slot;
@@ -303,9 +335,9 @@ function timeoutOf(slot: Slot): Failure {
 }
 
 /**
- * Requests without an answer, oldest first, as a list that runs through the slots themselves. A Set would do, but the
- * tables that it outgrows hold on to each other: with many short requests nearly all garbage would survive until the
- * next full collection.
+ * Intrusive doubly linked list of pending requests, oldest first. A Set would work, but V8 links
+ * the hash tables that a Set outgrows, so with many short requests nearly all garbage would survive
+ * until the next full garbage collection.
  */
 export class OpenSlots {
   #first: Slot | undefined;
@@ -316,7 +348,7 @@ export class OpenSlots {
     return this.#size;
   }
 
-  /** One that is in no list. */
+  /** Appends a slot, which must not already be in a list. */
   add(slot: Slot): void {
     slot.earlier = this.#last;
     if (this.#last === undefined) this.#first = slot;
@@ -339,7 +371,7 @@ export class OpenSlots {
     this.#size--;
   }
 
-  /** The one that was given last may be deleted meanwhile. */
+  /** Iterates oldest first. The current slot may be deleted during iteration. */
   *[Symbol.iterator](): IterableIterator<Slot> {
     let slot = this.#first;
     while (slot !== undefined) {
@@ -350,7 +382,10 @@ export class OpenSlots {
   }
 }
 
-/** Reads that wait until this member has applied so far, the least far first: a binary heap. */
+/**
+ * Binary min-heap of reads, ordered by the log index that this member must apply before they can
+ * run.
+ */
 export class IndexQueue {
   #slots: Slot[] = [];
 
@@ -370,7 +405,7 @@ export class IndexQueue {
     slots[at] = slot;
   }
 
-  /** The next of those that need no more than `applied`. */
+  /** Removes and returns the read with the lowest index if that index is at most `applied`. */
   take(applied: number): Slot | undefined {
     const first = this.#slots[0];
     if (first === undefined || first.index > applied) return undefined;
@@ -379,13 +414,13 @@ export class IndexQueue {
     return first;
   }
 
-  /** Forgets the others. */
+  /** Removes all reads that do not match the predicate. */
   keep(isWanted: (slot: Slot) => boolean): void {
     const kept = this.#slots.filter(isWanted);
     this.#slots = kept.sort((a, b) => a.index - b.index);
   }
 
-  /** From the top, which is free, to its place. */
+  /** Inserts a slot at the vacant root and sifts it down to restore the heap order. */
   #sink(slot: Slot): void {
     const slots = this.#slots;
     let at = 0;
@@ -401,16 +436,17 @@ export class IndexQueue {
   }
 }
 
-/** Called once, with the read index. Whoever asked may be gone by then. */
+/** Called once with the read index. The requesting client may have disconnected by then. */
 type RoundReader = (index: Index) => void;
 
 /**
- * Questions to the leader and its quorum: "what is committed, and do you still lead?" One round is
- * under way at a time and everything that asks meanwhile shares the next one. After silence the round is
- * begun anew under a fresh id (rule R8); an answer to any of its attempts counts, or a cluster that takes
- * longer than the silence would never answer.
+ * Batches Raft ReadIndex requests, in which the leader confirms its leadership with a quorum and
+ * returns its commit index. One round is in flight at a time, and all callers that arrive meanwhile
+ * share the next. A round that times out is retried with a new ID (rule R8). A response to any of
+ * its attempts is accepted; otherwise a cluster slower than the timeout would never complete a
+ * read.
  *
- * Invariant: whoever asks in a round asked before its first attempt.
+ * Invariant: every caller in a round was enqueued before the round's first attempt.
  */
 export class Rounds {
   readonly #begin: (id: number) => void;
@@ -418,10 +454,13 @@ export class Rounds {
   #waiting: RoundReader[] = [];
   #asking: RoundReader[] = [];
   #id = 0;
-  /** Of the first attempt of the round. */
+  /** ID of the current round's first attempt. */
   #firstId = 0;
   #begunAtMs = 0;
-  /** Rounds begun so far; all who ask until this changes share the next. */
+  /**
+   * Number of rounds started so far. All callers that enqueue before it changes share the next
+   * round.
+   */
   begun = 0;
 
   constructor(begin: (id: number) => void, retryMs: number) {
@@ -433,7 +472,10 @@ export class Rounds {
     this.#waiting.push(reader);
   }
 
-  /** At the end of a turn. True when a round was begun, so that there is something to send. */
+  /**
+   * Starts the next round if none is in flight. Called at the end of an event-loop iteration;
+   * returns true if there is a request to send.
+   */
   startNext(nowMs: number): boolean {
     if (this.#asking.length > 0 || this.#waiting.length === 0) return false;
     this.#asking = this.#waiting;
@@ -451,12 +493,15 @@ export class Rounds {
     for (const reader of readers) reader(index);
   }
 
-  /** Begins the round again when it has been silent for too long (or failed: `retryMs` of 0). */
+  /** Retries the current round if it has had no response for `retryMs`, or has failed. */
   retry(nowMs: number): void {
     if (this.#asking.length > 0 && nowMs - this.#begunAtMs >= this.#retryMs) this.#attempt(nowMs);
   }
 
-  /** There is no leader, or another one: the next attempt asks again for the same readers. */
+  /**
+   * Marks an attempt as failed because the leader is unknown or has changed. The next `retry`
+   * repeats it for the same callers.
+   */
   failed(id: number): void {
     if (id === this.#id) this.#begunAtMs = Number.NEGATIVE_INFINITY;
   }
@@ -468,15 +513,16 @@ export class Rounds {
 }
 
 /**
- * Connections for which there is something to do, a few milliseconds' worth in each turn of the event loop. Those of different holders
- * take turns: whoever has thousands of them waits for himself.
+ * Fair queue of connections with pending work, processed for a few milliseconds per event-loop
+ * iteration. Quota keys are served round-robin, so a client with thousands of connections delays
+ * only itself.
  */
 export class DueConnections {
   readonly #clock: Clock;
   readonly #due = new Set<ClientConnection>();
-  /** Each of them once, and some that are due no more. */
+  /** Contains every scheduled connection once, and possibly some that have since been removed. */
   readonly #lanes = new Lanes<ClientConnection>();
-  /** Those that become due in the course of a turn: they follow in the next one. */
+  /** Connections added while `run` is in progress. They are deferred to the next iteration. */
   #later: ClientConnection[] | undefined;
   #untilMs = 0;
 
@@ -484,7 +530,7 @@ export class DueConnections {
     this.#clock = clock;
   }
 
-  /** Of this turn. */
+  /** Whether the time slice of this event-loop iteration has time left. */
   get hasTime(): boolean {
     return this.#clock.nowMs() < this.#untilMs;
   }
@@ -496,7 +542,7 @@ export class DueConnections {
     else this.#later.push(connection);
   }
 
-  /** For good: it is closed. */
+  /** Removes a connection that has closed. */
   delete(connection: ClientConnection): void {
     this.#due.delete(connection);
   }
@@ -505,12 +551,16 @@ export class DueConnections {
     return this.#due.values();
   }
 
-  /** True when there is more to do in another turn. */
+  /**
+   * Processes queued connections for one time slice. Returns true if work remains for another
+   * iteration.
+   */
   run(act: (connection: ClientConnection) => void): boolean {
     this.#untilMs = this.#clock.nowMs() + CLIENTS_TURN_MS_MAX;
     const later: ClientConnection[] = [];
     this.#later = later;
-    // One at least: on a starved machine the time may be over before anything was done.
+    // Process at least one connection: on an overloaded machine, the time slice may be over before
+    // any work is done.
     while (this.#lanes.length > 0) {
       const connection = this.#lanes.take()!;
       if (this.#due.delete(connection)) act(connection);

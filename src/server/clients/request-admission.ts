@@ -1,7 +1,8 @@
 /**
- * Where requests come in. Each gets its place (a slot), and is refused here, before anything is
- * proposed, when it cannot be taken: such a refusal is certainly without effect. A change turned away
- * turns away all later ones of its session on that connection, until it is sent again (contract C5).
+ * Admission control for client requests. Each request either gets a slot or is rejected before
+ * anything is proposed, so a rejection here is guaranteed to have no effect. After a write is
+ * rejected, all later writes of its session on that connection are rejected until it is resent
+ * (contract C5).
  */
 
 import { mayHaveMore, type Shared } from '../../admission/fair-share.js';
@@ -42,7 +43,7 @@ import type { Gate } from './read-authorizer.js';
 import type { Reads } from './reads.js';
 import type { SessionReports, Sessions } from './sessions.js';
 
-/** Changes that were taken and are not applied. */
+/** The queue of writes that have been admitted but not applied yet. */
 interface ChangeQueue {
   readonly count: number;
   readonly bytes: number;
@@ -65,7 +66,10 @@ export interface IntakePorts {
 
 type Timed = Pick<ReadRequest, 'id' | 'timeoutMs'>;
 
-/** Requests end so much before the client gives up, since deadlines are looked at once per Raft tick of 15 ms. */
+/**
+ * Requests time out this much before the client's deadline, because deadlines are checked only once
+ * per Raft tick (15 ms).
+ */
 const ANSWER_LEAD_MS = 40;
 
 export class Intake {
@@ -79,7 +83,10 @@ export class Intake {
     this.#limits = limits;
   }
 
-  /** What clients have of that which all share: of the whole cluster, and of this member. */
+  /**
+   * Usage and limits of the resources that all clients share: sessions and rules (cluster-wide),
+   * and watches (on this member).
+   */
   get shared(): Readonly<Record<'sessions' | 'rules' | 'watches', Pick<Shared, 'used' | 'limit'>>> {
     const { state, watches } = this.#ports;
     const { sessionsMax, watchesMax } = this.#limits;
@@ -90,12 +97,12 @@ export class Intake {
     };
   }
 
-  /** On the way out: nothing new is taken. */
+  /** Starts rejecting new requests because the member is shutting down. */
   leave(): void {
     this.#isLeaving = true;
   }
 
-  /** Until `reopen` this member shows and takes nothing; reads that wait end too. */
+  /** Rejects all requests, including pending reads, until `reopen` is called. */
   close(why: Failure): void {
     this.#closed = why;
     this.#ports.reads.failAll(why);
@@ -134,7 +141,7 @@ export class Intake {
     }
   }
 
-  /** Any request of a session says that its client lives (contract S7). */
+  /** Any request on a session counts as a heartbeat (contract S7). */
   #noteActivity({ speaker }: ClientConnection): void {
     if (speaker.session === NO_SESSION) return;
     this.#ports.reports.touch(speaker.session, speaker.epoch, this.#ports.clock.nowMs());
@@ -148,7 +155,8 @@ export class Intake {
       this.#overload(connection) ??
       this.#versionProblem(kind) ??
       speaker.seqProblem(seq) ??
-      // Of a session each change must be taken, or later ones would wait for it.
+      // A session's writes must always be admitted, or its later writes would wait forever for the
+      // missing sequence number.
       (seq === 0 ? this.#strangerProblem(connection) : undefined) ??
       secondAsking.harm(connection, request);
     if (refusal === 'waiting') return;
@@ -201,7 +209,7 @@ export class Intake {
     connection.complete(slot, { type: 'outcome', id: request.id, outcome, revision });
   }
 
-  /** A change outside any session's sequence. */
+  /** Submits a command that has no session sequence number. */
   #command(connection: ClientConnection, request: Timed, body: CommandBody): void {
     const stranger = this.#strangerProblem(connection);
     if (stranger !== undefined) return connection.refuse(request.id, stranger);
@@ -245,7 +253,10 @@ export class Intake {
     if (slot !== undefined) this.#ports.reads.addWatch(slot, placed);
   }
 
-  /** What happened before its namespace was made happened in another one of that name. */
+  /**
+   * Converts a watch to its full path. A start revision from before the namespace was created
+   * refers to an earlier namespace with that name, and forces a resync.
+   */
   #placedWatch(request: WatchStart, root: string): WatchStart {
     if (root === ROOT) return request;
     const since = this.#ports.state.tree.stat(root)?.createRevision ?? NO_INDEX;
@@ -254,7 +265,7 @@ export class Intake {
     return { ...request, path: fullPath(root, request.path), start };
   }
 
-  /** It is done at once: a start of that watch that still waits for its turn is called off. */
+  /** Stops a watch immediately, and cancels its start request if that is still queued. */
   #unwatch(connection: ClientConnection, watch: number): void {
     this.#ports.watches.stop(connection, watch);
     if (connection.workCount === 0) return;
@@ -263,7 +274,7 @@ export class Intake {
         this.#ports.reads.fail(slot, notApplied('ABORTED', 'the watch was ended before it began'));
   }
 
-  /** A slot, or undefined when the request was refused. */
+  /** Returns a slot for the request, or rejects the request and returns undefined. */
   #admit(
     connection: ClientConnection,
     request: Timed,
@@ -297,7 +308,10 @@ export class Intake {
     return undefined;
   }
 
-  /** What is open already, and its client has not heard of, he gets in any case. */
+  /**
+   * Checks the session limit. A retry for a session that is already open always passes, because the
+   * client may have missed the response.
+   */
   #sessionProblem(speaker: Speaker, secretHash: Uint8Array): Failure | undefined {
     const { tree } = this.#ports.state;
     const own = tree.sessionsOf(speaker.holder);
@@ -316,7 +330,10 @@ export class Intake {
     return notApplied('OVERLOADED', `this member has no more watches to give: ${problem}`);
   }
 
-  /** Why he may not have one more; undefined: he may. */
+  /**
+   * Returns an error message if the client has used up its fair share of the resource, otherwise
+   * undefined.
+   */
   #crowding({ identities, holder }: Speaker, shared: Shared): string | undefined {
     if (mayHaveMore(shared, () => this.#ports.gate.isOperator(identities))) return undefined;
     const { limit, used, own } = shared;
@@ -328,13 +345,16 @@ export class Intake {
     return problem === undefined ? undefined : notApplied('DENIED', problem);
   }
 
-  /** Who may do nothing here costs the others no entry in the log. */
+  /** Rejects a client that has no role, so that it cannot add entries to the Raft log. */
   #strangerProblem({ speaker }: ClientConnection): Failure | undefined {
     const problem = this.#ports.gate.strangerProblem(speaker.identities, speaker.root);
     return problem === undefined ? undefined : notApplied('DENIED', problem);
   }
 
-  /** Some members run a build that cannot read such an entry. */
+  /**
+   * Rejects a command that needs a newer cluster version, because some members may be unable to
+   * decode it.
+   */
   #versionProblem(kind: CommandKind): Failure | undefined {
     const { version } = this.#ports.state.tree;
     const needed = sinceVersion(kind);

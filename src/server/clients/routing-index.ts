@@ -60,7 +60,7 @@ export class RoutingIndex {
     }
   }
 
-  /** Call it when the state is replaced. */
+  /** Drops the index. Must be called when the state machine is replaced. */
   forget(): void {
     this.#services.clear();
     this.#lists.clear();
@@ -112,7 +112,10 @@ export class RoutingIndex {
     return this.#state.tree.children(path, ALL)?.nodes ?? [];
   }
 
-  /** Evicts other lists to stay within the bound. */
+  /**
+   * Decodes a service's instances, and evicts the least recently read lists to stay within the
+   * cache limit.
+   */
   #decode(path: string): RollList {
     const instances = instancesOf(this.#nodes(path));
     let held = instances.length;

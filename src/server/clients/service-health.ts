@@ -11,7 +11,7 @@ interface HealthDeps {
   readonly clock: Pick<Clock, 'wallMs'>;
 }
 
-/** `service` is a full name. */
+/** Returns the health of a service, given its full name. */
 export type HealthReader = (service: string) => ServiceHealth;
 
 export function createHealthReader({ counts, callCounts, clock }: HealthDeps): HealthReader {

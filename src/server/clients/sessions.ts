@@ -1,6 +1,6 @@
 /**
- * What becomes of sessions when changes are applied, told to whom it concerns here: the connection that speaks for
- * one, the reports to the leader, and the leader's countdowns.
+ * Propagates applied session changes to the local components that they affect: the attached
+ * connection, the session reports to the leader, and the leader's expiry timers.
  */
 
 import { unreachable } from '../../lib/assert.js';
@@ -22,7 +22,7 @@ import type { SessionChange, State } from '../../state/state-machine.js';
 import type { SessionEnd } from '../service.js';
 import type { ClientConnection } from './connection.js';
 
-/** The leader's; at other members they do nothing. */
+/** The leader's session expiry timers. On other members these methods do nothing. */
 interface Countdowns {
   sessionStarted(session: SessionId): void;
   sessionActive(session: SessionId, epoch: number): void;
@@ -40,7 +40,7 @@ export interface SessionsPorts {
 
 export class Sessions {
   readonly #ports: SessionsPorts;
-  /** Which connection of this member speaks for a session. */
+  /** The local connection that each session is attached to. */
   readonly #attached = new Map<SessionId, ClientConnection>();
 
   constructor(ports: SessionsPorts) {
@@ -54,7 +54,8 @@ export class Sessions {
       return;
     }
     this.#forget(connection);
-    // One that shares a session speaks for it from now on: the one before would not hear of its end.
+    // A connection that shares a session takes it over. Detach the previous one, which would not be
+    // notified when the session ends.
     this.#release(session, 'moved');
     connection.speaker.attached(outcome);
     this.#attached.set(session, connection);
@@ -66,12 +67,12 @@ export class Sessions {
     if (connection.wasPeerClosed) this.#reportClosed(session, epoch);
   }
 
-  /** A request of the session was applied, whatever came of it. */
+  /** Called when a request of the session was applied, whether or not it succeeded. */
   active({ session, epoch }: { readonly session: SessionId; readonly epoch: number }): void {
     if (session !== NO_SESSION) this.#ports.countdowns.sessionActive(session, epoch);
   }
 
-  /** Its end was proposed, and it had been active meanwhile. */
+  /** Called when a proposed expiry had no effect because the session was active in the meantime. */
   survived(session: SessionId): void {
     this.#ports.countdowns.sessionStarted(session);
   }
@@ -100,7 +101,10 @@ export class Sessions {
     }
   }
 
-  /** Another state is in force: sessions have ended or moved while this member was behind. */
+  /**
+   * Called after the state machine was replaced. Detaches the sessions that ended or moved while
+   * this member was behind.
+   */
   reconcile(): void {
     const { tree } = this.#ports.state;
     this.#ports.reports.reconcile((session) => tree.session(session)?.epoch);
@@ -116,7 +120,7 @@ export class Sessions {
     if (this.#attached.get(session) === connection) this.#attached.delete(session);
   }
 
-  /** The connection that spoke for it here speaks for it no longer. */
+  /** Detaches the session from its local connection and notifies the client. */
   #release(session: SessionId, cause: SessionEnd): void {
     const connection = this.#attached.get(session);
     if (connection === undefined) return;
@@ -125,8 +129,9 @@ export class Sessions {
   }
 
   /**
-   * Who leaves a member that hears no leader, because it stood still or is cut off, goes to another one, where he may have to wait
-   * for a leader too: his grace would be over before.
+   * Reports a client disconnect to the leader, unless this member has lost contact with the leader
+   * (after a pause or partition). The client is then failing over and may have to wait for a
+   * leader, so its grace period would expire too early.
    */
   #reportClosed(session: SessionId, epoch: number): void {
     if (!this.#ports.reports.isConfirmed(this.#ports.clock.nowMs())) return;
@@ -139,33 +144,40 @@ export class Sessions {
 }
 
 function endedAs(cause: string): SessionEnd {
-  // Who lost his rights may open another, once he has them again.
+  // A client that lost its permissions sees an expiry, so that it opens a new session once they are
+  // restored.
   if (cause === 'expiry' || cause === 'denied') return 'expired';
   if (cause === 'grace') return 'disconnected';
   return cause === 'revoke' ? 'revoked' : 'closed';
 }
 
-/** A few questions within the age at which streams turn STALE: an idle member asks no more often. */
+/**
+ * Interval at which an idle member confirms the leader. It allows several attempts before streams
+ * become STALE.
+ */
 const CONFIRMATION_INTERVAL_MS = CONFIRMATION_AGE_MS_MAX / 5;
 
 interface Touch {
   readonly epoch: number;
   readonly atMs: number;
-  /** The first report that carried it; 0 while none has. */
+  /** Number of the first report that included this touch, or 0 if it has not been reported yet. */
   report: number;
 }
 
-/** A report in parts, each a message that a peer takes; it counts when all of them are confirmed. */
+/**
+ * A sent session report, split into parts that each fit into one peer message. It counts once all
+ * parts are confirmed.
+ */
 interface Sent {
   readonly first: number;
   readonly last: number;
   readonly atMs: number;
-  /** Parts without an answer. */
+  /** Numbers of the parts that the leader has not confirmed yet. */
   readonly awaited: Set<number>;
   readonly refused: Set<SessionId>;
 }
 
-/** The leader led at that time, and had committed so much. */
+/** Evidence that the leader had a quorum at `atMs`, with its commit index at that time. */
 interface Confirmation {
   readonly atMs: number;
   readonly committed: Index;
@@ -174,31 +186,37 @@ interface Confirmation {
 interface WaitingTouch {
   readonly connection: ClientConnection;
   readonly session: SessionId;
-  /** With false when the session ended meanwhile. */
+  /** Responds to the touch. `isAlive` is false if the session has ended in the meantime. */
   answer: (isAlive: boolean) => void;
   report: number;
 }
 
 /**
- * What this member tells the leader once per session tick: which sessions it heard from and whose
- * connection their client closed. A touch is answered to the client only when the report that carried
- * it has been confirmed by a leader with a quorum (contract S2). The age of the latest such confirmation
- * whose state this member has reached decides LIVE or STALE for everyone connected here (contract 8).
+ * Builds the report that this member sends to the leader once per session tick: which sessions were
+ * active, and which clients closed their connection. A touch is acknowledged to the client only
+ * after a leader with a quorum has confirmed its report (contract S2). The age of the latest
+ * confirmation whose commit index this member has applied determines LIVE or STALE for all its
+ * connections (contract 8).
  */
 export class SessionReports {
   readonly #touched = new Map<SessionId, Touch>();
   readonly #closed = new Map<SessionId, number>();
   #waiting: WaitingTouch[] = [];
-  /** Of each connection, what waits for the next report: however many touches it sends. */
+  /**
+   * The touch waiting for the next report, per connection. Multiple touches from one connection are
+   * coalesced.
+   */
   readonly #unreported = new Map<ClientConnection, WaitingTouch>();
   #sent: Sent[] = [];
   #number: number;
   readonly #applied: () => number;
   #confirmedAtMs = Number.NEGATIVE_INFINITY;
-  /** Ahead of what this member has applied; the oldest first. */
+  /** Confirmations whose commit index this member has not applied yet, oldest first. */
   #ahead: Confirmation[] = [];
 
-  /** `boot` rises with each start of this member; `applied`: so far. */
+  /**
+   * `boot` increases with each start of this member. `applied` returns the current applied index.
+   */
   constructor(boot: number, applied: () => number) {
     this.#number = numbersFrom(boot);
     this.#applied = applied;
@@ -215,7 +233,10 @@ export class SessionReports {
     return this.confirmationAgeMs(nowMs) <= CONFIRMATION_AGE_MS_MAX;
   }
 
-  /** There is something to tell, or it is time to ask again whether the leader still leads. */
+  /**
+   * Returns whether a report should be sent: there are updates, or the leader needs to be confirmed
+   * again.
+   */
   isDue(nowMs: number): boolean {
     const isNews = this.#touched.size > 0 || this.#closed.size > 0 || this.#waiting.length > 0;
     return isNews || this.confirmationAgeMs(nowMs) >= CONFIRMATION_INTERVAL_MS;
@@ -228,8 +249,9 @@ export class SessionReports {
   }
 
   /**
-   * After `touch`: `answer` runs once the leader has confirmed a report that includes it. The last touch of a
-   * connection before a report is answered for all.
+   * Call after `touch`. Runs `respond` once the leader has confirmed a report that includes the
+   * touch. Only a connection's last touch before a report gets a response, which covers the earlier
+   * ones.
    */
   awaitTouch(
     connection: ClientConnection,
@@ -246,12 +268,18 @@ export class SessionReports {
     this.#unreported.set(connection, waiting);
   }
 
-  /** The client's side closed the connection of this attachment: reported until resolved. */
+  /**
+   * Records that the client closed this attachment's connection. It is included in every report
+   * until `resolved`.
+   */
   closed(session: SessionId, epoch: number): void {
     this.#closed.set(session, epoch);
   }
 
-  /** Attached anew, detached or ended: the state machine knows. */
+  /**
+   * Stops reporting a closed connection, because the session was reattached, detached or ended in
+   * the state machine.
+   */
   resolved(session: SessionId, epoch: number): void {
     const closedEpoch = this.#closed.get(session);
     if (closedEpoch !== undefined && closedEpoch <= epoch) this.#closed.delete(session);
@@ -263,7 +291,10 @@ export class SessionReports {
     for (const waiting of this.#forget(new Set([session]))) waiting.answer(false);
   }
 
-  /** Where the state was replaced: what it resolved in between. `epochOf` is undefined for sessions that ended. */
+  /**
+   * Drops entries that were resolved while the state machine was replaced. `getEpoch` returns
+   * undefined for sessions that have ended.
+   */
   reconcile(epochOf: (session: SessionId) => number | undefined): void {
     for (const [session, epoch] of this.#closed)
       if (epochOf(session) !== epoch) this.#closed.delete(session);
@@ -271,7 +302,10 @@ export class SessionReports {
     for (const session of known) if (epochOf(session) === undefined) this.ended(session);
   }
 
-  /** A touch that was not confirmed for so long: the client has to touch again, it is not told otherwise. */
+  /**
+   * Drops touches that have stayed unconfirmed for TOUCH_AGE_MS_MAX. The client gets no response
+   * and must touch again.
+   */
   dropOld(nowMs: number): void {
     const old = new Set<SessionId>();
     for (const [session, touch] of this.#touched)
@@ -281,7 +315,10 @@ export class SessionReports {
     this.#forget(old);
   }
 
-  /** One message, or several when there is more to tell than a peer takes at once. */
+  /**
+   * Builds the next report, split into several messages if it exceeds the size limit of a peer
+   * message.
+   */
   build(nowMs: number): readonly SessionReport[] {
     this.dropOld(nowMs);
     const touched = [...this.#touched].map(([session, { epoch }]) => ({ session, epoch }));
@@ -345,7 +382,10 @@ export class SessionReports {
 
 type Part = Pick<SessionReport, 'touched' | 'closed'>;
 
-/** At least one: an empty report asks whether the leader still leads. */
+/**
+ * Splits a report into parts. There is always at least one, because an empty report still confirms
+ * the leader.
+ */
 function partsOf(touched: readonly SessionEpoch[], closed: readonly SessionEpoch[]): Part[] {
   const size = SESSION_REPORT_ATTACHMENTS_MAX;
   const parts: Part[] = [];

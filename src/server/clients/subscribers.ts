@@ -1,4 +1,7 @@
-/** Who watches services of the default namespace at this member, and whether what they know is current. Looks at every connection. */
+/**
+ * Reports which clients watch services of the default namespace on this member, and whether they
+ * are up to date. Scans every connection.
+ */
 
 import { ROOT } from '../../model/path.js';
 import type { Caller, CallerCounts, CallerState, CallersPage } from '../../model/subscribers.js';
@@ -8,7 +11,10 @@ import { serviceSeen, type WatchHub } from '../watches/watch-hub.js';
 import type { ClientConnection } from './connection.js';
 
 const SERVICES_SHOWN_MAX = 3;
-/** Some clients watch a hundred thousand nodes and no service. */
+/**
+ * Maximum number of watches to scan per connection. Some clients watch 100,000 nodes and no
+ * service.
+ */
 const WATCHES_LOOKED_AT_MAX = 1_000;
 
 export function countCallers(connections: Iterable<ClientConnection>, nowMs: number): CallerCounts {

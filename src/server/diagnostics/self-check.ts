@@ -1,4 +1,7 @@
-/** Examines the process, its machine and its way to the other members, when an operator asks. One examination at a time. */
+/**
+ * Self-diagnostics for `rollcall doctor`: checks the process, its machine and the connectivity to
+ * other members. Only one run is active at a time.
+ */
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -43,7 +46,7 @@ export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): 
       const { user, system } = process.cpuUsage();
       return { requests, longestMs, cpuMs: (user + system) / 1_000 };
     },
-    /** Whoever asks while one is under way is told the same. */
+    /** Concurrent callers share the result of the run in progress. */
     examine: () => {
       underWay ??= examine({ config, ...machine }).finally(() => {
         underWay = undefined;
@@ -52,7 +55,10 @@ export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): 
     },
     warnings: (from) => config.recentLog?.since(from) ?? [],
     slowRequests: (from) => metrics.slowest.since(from),
-    /** A walk over a million nodes takes a second of the member's time: there is one at a time. */
+    /**
+     * Scans run one at a time, because scanning a million nodes takes a second of the member's CPU
+     * time.
+     */
     largestNodes: (count) => {
       const walk = walking.then(() => findLargest(() => machine.member.core.tree, count, pause));
       walking = walk.catch(() => {});
@@ -84,7 +90,7 @@ async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<MemberDia
   };
 }
 
-/** Undefined where the system does not show them. */
+/** Returns the number of open file descriptors, or undefined if the system does not expose them. */
 function openFiles(): number | undefined {
   try {
     return readdirSync('/proc/self/fd').length;
@@ -95,7 +101,7 @@ function openFiles(): number | undefined {
 
 function readMemory(): MemberDiagnostics['memory'] {
   const { heap_size_limit: heapMaxBytes, used_heap_size: heapBytes } = getHeapStatistics();
-  // 0, or more than the machine has: nothing binds the process alone.
+  // 0, or more than the machine's memory, means that the process has no memory limit of its own.
   const own = process.constrainedMemory();
   const limitBytes = own > 0 ? Math.min(own, totalmem()) : totalmem();
   const residentBytes = process.memoryUsage.rss();
@@ -105,14 +111,17 @@ function readMemory(): MemberDiagnostics['memory'] {
 }
 
 const WAY_MS_MAX = 1_000;
-/** Tried at once, two ports each: their connections take descriptors that clients may need. */
+/**
+ * Number of members probed concurrently, with two ports each. Probes use file descriptors that
+ * clients may need.
+ */
 const MEMBERS_AT_ONCE = 8;
 
 type Port = Pick<PeerProbe, 'member' | 'port' | 'address'>;
 
 /**
- * Whether this member reaches the ports of the others: a link between two members says nothing of the way back.
- * `self`: name of the member that asks.
+ * Probes the peer and client ports of the other members, because an inbound link does not prove
+ * outbound connectivity. `self` is the name of this member.
  */
 export async function tryWays(members: readonly MemberView[], self: string): Promise<PeerProbe[]> {
   const ports = members.flatMap(({ status, configuredAddress }): Port[] => {
@@ -148,10 +157,13 @@ function tryWay(port: Port): Promise<PeerProbe> {
 const FILE = 'doctor.tmp';
 const WRITES = 8;
 const WRITE_BYTES = 4096;
-/** All of them take some milliseconds on a disk that is well. */
+/** Timeout for all probe writes together. A healthy disk needs only a few milliseconds. */
 const WRITES_MS_MAX = 2_000;
 
-/** How long the disk takes to make a small write durable, tried beside the log and in the same way. */
+/**
+ * Measures the latency of small durable writes, in the same directory and with the same method as
+ * the Raft log.
+ */
 async function timeWrites(directory: string) {
   const writesMs: number[] = [];
   const timeUp = AbortSignal.timeout(WRITES_MS_MAX);
@@ -175,8 +187,8 @@ async function timeWrites(directory: string) {
     () => `${WRITES - writesMs.length} of ${WRITES} writes did not end within ${WRITES_MS_MAX} ms`,
   );
   const written = write().catch((error: Error) => error.message);
-  /** Why they could not be made, or not in time; empty: they were. */
+  /** The error if the writes failed or timed out; empty on success. */
   const error = await Promise.race([written, late]);
-  /** The shortest first. */
+  /** Latencies are returned in ascending order. */
   return { writesMs: [...writesMs].sort((a, b) => a - b), error };
 }

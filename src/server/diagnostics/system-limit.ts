@@ -1,12 +1,12 @@
-/** What the system says of this process. */
+/** Reads resource limits and status values of this process from /proc/self. */
 import { readFileSync } from 'node:fs';
 
-/** What it lets this process have, as the kernel names it; undefined where it does not say, or sets none. */
+/** Returns a resource limit by its kernel name, or undefined if it is unlimited or unavailable. */
 export function systemLimit(name: 'Max open files' | 'Max processes'): number | undefined {
   return readOwn('limits', name);
 }
 
-/** The number behind that name. */
+/** Returns the number that follows `name` in a /proc/self file, or undefined if there is none. */
 export function readOwn(file: 'limits' | 'status', name: string): number | undefined {
   try {
     const text = readFileSync(`/proc/self/${file}`, 'utf8');

@@ -1,6 +1,7 @@
 /**
- * Whether a cluster lives of which only folders are at hand: whoever is at the addresses of its voters is asked. A second
- * cluster beside one that lives would end it, so every doubt counts for life.
+ * Safety check before disaster recovery: probes the voters recorded in the data directories to
+ * verify that the cluster is down. A recovered cluster would shut down a live one, so any doubt is
+ * treated as "still alive".
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -17,35 +18,41 @@ import type { MeetMessage } from '../../transport/grpc/service.js';
 import { Prover } from '../../transport/peer-auth.js';
 import type { Holding } from './survivor.js';
 
-/** By what its members know each other. */
+/** The credentials with which the cluster's members authenticate each other. */
 export interface Trust {
-  /** What its operator calls the cluster. */
+  /** The cluster name that the operator configured. */
   readonly cluster: string;
   readonly joinSecret?: Secret<Uint8Array> | undefined;
-  /** Of any of its members. */
+  /** The TLS credentials of any member of the cluster. */
   readonly credentials?: Credentials | undefined;
 }
 
 export interface LivingOptions {
   readonly trust?: Trust | undefined;
-  /** For each answer. */
+  /** Timeout for each voter's response. */
   readonly answerMs?: number | undefined;
 }
 
-/** Members that live may be busy, and on machines that are. */
+/**
+ * Default probe timeout. It is generous, because a live member or its machine may be overloaded.
+ */
 const ANSWER_MS = 3_000;
 const CONNECT_MS = 1_000;
 
 interface Found {
   readonly voter: ConfiguredMember;
-  /** 'closed': it wants a proof. 'hung': it takes connections, and says nothing. */
+  /**
+   * The voter's response. 'closed': it requires authentication. 'hung': it accepts connections but
+   * does not respond.
+   */
   readonly answer: MeetMessage | 'closed' | 'hung' | undefined;
 }
 
 /**
- * `holding`: the one that is taken, with what all of them know of the voters. Answers voters that live, when they are too
- * few to decide. Rejects with QUORUM_AT_RISK when the cluster lives or may live, with WRONG_CLUSTER when it was recovered
- * already.
+ * Verifies that the cluster has lost its quorum. `summary` describes the chosen data directory,
+ * with the voters known to any of the directories. Returns the live voters if they are a minority.
+ * Rejects with QUORUM_AT_RISK if the cluster is or may be alive, and with WRONG_CLUSTER if it was
+ * already recovered.
  */
 export async function refuseLiving(
   holding: Holding,
@@ -69,7 +76,10 @@ export async function refuseLiving(
   return answering.map(({ voter }) => voter);
 }
 
-/** It speaks as the folder's member, or as the one whose certificate it was given. */
+/**
+ * Creates an authenticator that acts as the data directory's member, or as the member named in the
+ * given certificate.
+ */
 function proverOf(holding: Holding, { cluster, joinSecret: secret, credentials }: Trust): Prover {
   const named = credentials?.identities.find(({ member }) => member !== ANY)?.member;
   const source = credentials && { current: credentials, onChange: () => () => {} };
@@ -88,11 +98,15 @@ async function ask(
 ): Promise<Found['answer']> {
   const answer = await whoAnswers(voter, prover, answerMs);
   if (answer === 'late') return (await takesConnections(voter)) ? 'hung' : undefined;
-  // Where a proof is not wanted, or another one, only who comes without is told so.
+  // Retry without credentials: a member that expects none, or different ones, responds only to an
+  // unauthenticated probe.
   return answer ?? (prover && ask(voter, undefined, answerMs));
 }
 
-/** A dead machine answers as late as a process that hangs, but takes no connection. */
+/**
+ * Distinguishes a hung process from a dead machine: both time out, but only the former accepts TCP
+ * connections.
+ */
 async function takesConnections({ peerAddress }: ConfiguredMember): Promise<boolean> {
   const place = await resolveHostPort(peerAddress).catch(() => undefined);
   if (place === undefined) return false;
@@ -106,7 +120,10 @@ async function takesConnections({ peerAddress }: ConfiguredMember): Promise<bool
   return isTaken;
 }
 
-/** Whoever is there and is none of the folders' members. */
+/**
+ * Throws if a responding member requires other credentials, is in a later generation, or is unknown
+ * to the data directories.
+ */
 function refuseOthers(found: readonly Found[], holding: Holding, hasProof: boolean): void {
   const { history, inForce } = holding;
   const known = inForce.flatMap(({ voters, learners }) => [...voters, ...learners]);
@@ -114,7 +131,8 @@ function refuseOthers(found: readonly Found[], holding: Holding, hasProof: boole
     if (answer === 'closed') throw unknownLife(voter, hasProof);
     if (typeof answer !== 'object' || answer.clusterId !== history.lineage) continue;
     if (answer.generation > history.generation) throw recoveredAlready(answer, history);
-    // A newcomer that waits for the majority that is lost: it joins the recovered cluster by itself.
+    // Ignore a new member that is still waiting for the lost majority. It joins the recovered
+    // cluster automatically.
     if (answer.empty) continue;
     const isOfNow = answer.generation === history.generation && answer.mark === history.mark;
     if (isOfNow && known.every(({ id }) => id !== answer.memberId))
@@ -134,7 +152,10 @@ function recoveredAlready({ name, generation }: MeetMessage, history: History): 
   );
 }
 
-/** It may be a part of the lost majority, or of a cluster that was recovered already. */
+/**
+ * Builds the error for a member that rejects the probe. It may belong to the supposedly lost
+ * majority, or to an already recovered cluster.
+ */
 function unknownLife({ name, peerAddress }: ConfiguredMember, hasProof: boolean): RollcallError {
   const help = hasProof
     ? 'it does not accept the credentials that were given'

@@ -1,6 +1,6 @@
 /**
- * Where a new data directory is made: there as a whole or not at all. All work is done within it, since nobody may write
- * beside a disk that is mounted there. What a member kept there before is set aside in it, if that was wanted.
+ * Creates a new data directory atomically. All staging happens inside it, because it may be a mount
+ * point whose parent is not writable. On request, existing member data is moved to a subdirectory.
  */
 import { existsSync, statSync } from 'node:fs';
 import { mkdtemp, readdir, realpath, rm } from 'node:fs/promises';
@@ -24,25 +24,29 @@ import { lockDirectory } from '../../storage/lock.js';
 import { readFolder } from '../data-dir.js';
 
 export interface NewFolder {
-  /** For what is made there. It goes in the end. */
+  /** Scratch directory for staging the new data. It is deleted afterwards. */
   readonly room: string;
   /**
-   * What was made in the room becomes the data of the folder. `like`: whose owner it gets where root made the folder. Answers
-   * where the former data are now, if there were any.
+   * Moves the staged data into place. If root created the data directory, it gets the owner of
+   * `ownerSource`. Returns the path to which the previous data was moved, if there was any.
    */
   put(made: string, nowMs: number, like?: string): Promise<string | undefined>;
 }
 
 export interface NewFolderTerms {
-  /** These stay as they are, but for the new folder itself if it is one of them. */
+  /** Directories that must not be modified, unless one of them is the new data directory itself. */
   readonly folders?: readonly string[];
-  /** What helps where a member has kept its data there; undefined: they are to be set aside. */
+  /**
+   * Hint for the error if the directory already contains member data. If undefined, that data is
+   * moved aside instead.
+   */
   readonly taken: string | undefined;
 }
 
 /**
- * Rejects with INVALID_ARGUMENT when something else is in `out`, or it lies in one of the folders; with EBUSY while a member
- * runs there.
+ * Runs `work` to populate the new data directory `out`. Rejects with INVALID_ARGUMENT if `out`
+ * contains other files or is inside a protected directory, and with EBUSY if a member is running in
+ * it.
  */
 export async function inNewFolder<T>(
   out: string,
@@ -75,7 +79,7 @@ export async function inNewFolder<T>(
   } finally {
     await lock.release();
     if (!isPut && isNew) await rm(out, { recursive: true });
-    // Made by root it would keep the member out.
+    // Remove the lock that we created: if root owns it, the member could not start.
     else if (!isPut && !hadLock) await rm(join(out, 'lock'), { recursive: true });
   }
 }
@@ -93,7 +97,7 @@ async function refuseFolder(out: string, { folders = [], taken }: NewFolderTerms
     const isEmpty = (await readdir(out)).every(isNoContent);
     if (identity === undefined && !isEmpty) refuse('is not empty');
   }
-  // What is not there yet lies where the last folder of its path lies.
+  // If the path does not exist yet, resolve symlinks through its nearest existing ancestor.
   let above = resolve(out);
   while (!existsSync(above)) above = dirname(above);
   const place = await realpath(above);

@@ -1,6 +1,6 @@
 /**
- * Writes the data directory of the only member of a cluster's next history: all rows of the state, behind them a log
- * that is empty yet, and an id that nobody had before.
+ * Writes the data directory for the sole member of a new cluster epoch: the complete state, an
+ * empty log that follows it, and a new member ID.
  */
 
 import type { History } from '../../model/cluster-epoch.js';
@@ -24,14 +24,14 @@ import type { Reached, Survivor } from './survivor.js';
 
 export interface NextHistory {
   readonly history: History;
-  /** Where its log begins. */
+  /** The first log index of the new epoch. */
   readonly index: Index;
-  /** By whom, and when: for the audit. */
+  /** The actor and time of the recovery, for the audit log. */
   readonly who: string;
   readonly nowMs: number;
 }
 
-/** A state as it was stored. */
+/** A checkpoint as read from storage. */
 export interface StoredState {
   readonly meta: CheckpointMeta;
   readonly rows: AsyncIterable<readonly CheckpointRow[]>;
@@ -39,7 +39,9 @@ export interface StoredState {
 
 const MARK_PARTS = 4;
 const SLICE_ROWS = 1_000;
-/** In the audit any text has a bound; names are short. */
+/**
+ * Audit log text is limited in length. Only the reason needs truncating, because names are short.
+ */
 const WHY_LENGTH_MAX = 250;
 
 export async function writeNextHistory(
@@ -65,14 +67,20 @@ export async function writeNextHistory(
   await beginHistory(directory, { history, self }, (await opened.checkpoints.load())!);
 }
 
-/** Tells two histories apart that began from the same. */
+/**
+ * Generates a random nonce that distinguishes two cluster epochs recovered from the same
+ * predecessor.
+ */
 export function drawMark(): string {
   const random = createCryptoRandom();
   const parts = Array.from({ length: MARK_PARTS }, () => random.below(0x10000));
   return parts.map((part) => part.toString(16).padStart(4, '0')).join('');
 }
 
-/** Under an id of its own. Who had not heard of its own place yet says where it is when it starts. */
+/**
+ * Creates this member's configuration entry with a new ID. If its address is unknown, a placeholder
+ * is used until it announces the real one at startup.
+ */
 export function createSelf(
   name: string,
   { voters, learners }: Configuration,
@@ -83,7 +91,10 @@ export function createSelf(
   return { id: mintMemberId(createCryptoRandom()), name, peerAddress };
 }
 
-/** The others are members no more, and may join again. */
+/**
+ * Returns a configuration with `self` as the only member. The other members are dropped and may
+ * join again.
+ */
 export function aloneAfter(
   configuration: Configuration,
   self: ConfiguredMember,
@@ -100,7 +111,10 @@ export function aloneAfter(
   };
 }
 
-/** What the tree has that the store has not. `digest`: of all that is stored then. */
+/**
+ * Saves the tree's unsaved changes to the checkpoint store. `digest` must cover the entire stored
+ * state after the save.
+ */
 export async function saveChanges(
   checkpoints: CheckpointStore,
   tree: Tree,
@@ -117,7 +131,10 @@ export async function saveChanges(
   await checkpoints.save({ ...at, formatVersion: tree.version }, changes);
 }
 
-/** `goOn`: brings about and saves the state that the log begins behind, when that is not the stored one. */
+/**
+ * Creates a data directory from a stored state. `advanceState` may modify and save the state, and
+ * returns the snapshot that the new log follows.
+ */
 export async function beginHistory(
   directory: string,
   { history, self }: { readonly history: History; readonly self: ConfiguredMember },
@@ -140,7 +157,10 @@ export async function beginHistory(
   }
 }
 
-/** Their digest is taken as they pass: what became of them on this disk is found out by the start that reads them. */
+/**
+ * Copies the checkpoint rows and verifies their digest on the way. Corruption on the target disk is
+ * detected when the member starts.
+ */
 async function copyRows(checkpoints: CheckpointStore, { meta, rows }: StoredState): Promise<void> {
   const digest = new StoredDigest();
   const arriving = await checkpoints.beginInstall(meta);
@@ -149,7 +169,7 @@ async function copyRows(checkpoints: CheckpointStore, { meta, rows }: StoredStat
     for (const [key, value] of batch) digest.add(key, value);
     await written;
     written = arriving.add(batch);
-    // It is awaited, but only after the next batch was read.
+    // Avoid an unhandled rejection: the promise is awaited only after the next batch is read.
     written.catch(() => {});
   }
   await written;
@@ -159,7 +179,10 @@ async function copyRows(checkpoints: CheckpointStore, { meta, rows }: StoredStat
   await arriving.switchTo();
 }
 
-/** Each write wakes a thread: few large ones cost half as much as many small ones. */
+/**
+ * Groups rows into large batches. Each write wakes a thread, so a few large writes cost half as
+ * much as many small ones.
+ */
 async function* inBatches(
   slices: AsyncIterable<readonly CheckpointRow[]>,
 ): AsyncGenerator<readonly CheckpointRow[]> {

@@ -1,9 +1,11 @@
 /**
- * The way out when a majority of the disks is lost: of the folders that survive, the one whose log goes furthest
- * becomes the only member of the cluster's next history. It refuses while the cluster may be alive.
+ * Disaster recovery after a majority of the disks is lost. The surviving data directory with the
+ * most advanced log becomes the only member of a new cluster epoch. Recovery is rejected while the
+ * cluster may still be alive.
  *
- * Invariant: no surviving folder changes, and the new one is there as a whole or not at all. It may take the place of a
- * surviving one, whose data stay in a folder of it: a disk that is mounted there cannot be moved away.
+ * Invariant: the surviving data is never modified, and the new directory is created atomically. It
+ * may be one of the surviving directories, whose data then moves to a subdirectory, because a mount
+ * point cannot be renamed.
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
@@ -27,13 +29,15 @@ import {
 } from './survivor.js';
 
 export interface RecoverOptions extends LivingOptions {
-  /** Data directories that survive. */
+  /** The surviving data directories. */
   readonly folders: readonly string[];
-  /** The new one: not there yet, or empty, or one of those that survive. */
+  /**
+   * The new data directory. It must not exist, be empty, or be one of the surviving directories.
+   */
   readonly out: string;
-  /** Only say what would come of it. */
+  /** If true, only report what recovery would do. */
   readonly isDryRun: boolean;
-  /** For the audit. */
+  /** The actor to record in the audit log. */
   readonly who: string;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
@@ -43,19 +47,25 @@ export type { Holding } from './survivor.js';
 
 export interface Recovery {
   readonly holdings: readonly Holding[];
-  /** Folders of which nothing could be read, and why. */
+  /** The data directories that could not be read, with the reason. */
   readonly unreadable: readonly { readonly folder: string; readonly problem: string }[];
   readonly taken: Holding;
-  /** Voters that answer: too few to decide anything, but their disks may hold more. */
+  /**
+   * Voters that are still running. They are too few for a quorum, but their disks may have newer
+   * data.
+   */
   readonly answering: readonly ConfiguredMember[];
   readonly history: History;
-  /** Where the data are now that were in the new folder before. */
+  /**
+   * The path to which the previous content of the new data directory was moved, if there was any.
+   */
   readonly before?: string | undefined;
 }
 
 /**
- * Rejects with EBUSY while a process uses a folder, with QUORUM_AT_RISK while a majority of the voters answers, with
- * WRONG_CLUSTER for folders of different histories, or when the cluster was recovered already.
+ * Recovers a cluster from its surviving data directories. Rejects with EBUSY if a process is using
+ * one of them, with QUORUM_AT_RISK if a majority of the voters is running, and with WRONG_CLUSTER
+ * if they belong to different clusters or epochs, or the cluster was already recovered.
  */
 export function recoverCluster(options: RecoverOptions): Promise<Recovery> {
   const { folders, out } = options;
@@ -82,7 +92,7 @@ async function recover(
   const unreadable = await openAll(options, room, survivors);
   const holdings = survivors.map(({ holding }) => holding);
   const [best, state] = await furthest(survivors, unreadable);
-  // The latest last: it knows best where they are.
+  // Put the most advanced log last, so that its voter addresses take precedence.
   const inForce = rankHoldings(holdings)
     .reverse()
     .flatMap((holding) => holding.inForce);
@@ -104,7 +114,10 @@ function isSamePlace(one: string, other: string): boolean {
   return existsSync(one) && existsSync(other) && realpathSync(one) === realpathSync(other);
 }
 
-/** One that is damaged beyond reading does not keep the others from being used. */
+/**
+ * Opens all surviving data directories and returns the unreadable ones. An unreadable directory
+ * does not prevent using the others.
+ */
 async function openAll(
   { folders, out }: RecoverOptions,
   room: string,
@@ -132,7 +145,10 @@ async function openAll(
   return unreadable;
 }
 
-/** The first of them whose state can be had. */
+/**
+ * Returns the survivor with the most advanced log whose state can be rebuilt, along with that
+ * state.
+ */
 async function furthest(
   survivors: readonly Survivor[],
   unreadable: { folder: string; problem: string }[],
@@ -150,7 +166,10 @@ async function furthest(
   );
 }
 
-/** What only it holds would be lost for nothing: it stops for good once it hears of the next history. */
+/**
+ * Throws if a voter is still running. It would stop permanently on learning of the new epoch, and
+ * data that only it has would be lost needlessly.
+ */
 function refuseAnswering([first]: readonly ConfiguredMember[]): void {
   if (first === undefined) return;
   throw new RollcallError(

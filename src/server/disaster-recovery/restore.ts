@@ -1,8 +1,9 @@
 /**
- * A backup becomes the data directory of a cluster of one. It is another cluster than the one that was saved, unless its
- * operator says that it takes that one's place: then clients go on in it, and members of before end for good.
+ * Restores a backup into the data directory of a single-member cluster. The result is a new
+ * cluster, unless the operator declares that it replaces the original one. In that case clients
+ * continue in it, and the original members stop permanently.
  *
- * Invariant: no revision is ever given out again, however often the same backup is restored.
+ * Invariant: no revision is ever reused, however often the same backup is restored.
  */
 import { join } from 'node:path';
 import { openBackup } from '../../backup/backup-file.js';
@@ -23,17 +24,19 @@ import { aloneAfter, beginHistory, createSelf, drawMark, saveChanges } from './n
 import { firstIndexAfter } from './survivor.js';
 
 export interface RestoreOptions {
-  /** The backup; "-" for standard input. */
+  /** Path of the backup file, or "-" for standard input. */
   readonly file: string;
-  /** The new data directory: not there yet, or empty. */
+  /** The new data directory. It must not exist or must be empty. */
   readonly out: string;
-  /** What a member has kept there stays, in a folder of it. */
+  /**
+   * If true, existing member data in `out` is moved to a subdirectory instead of causing an error.
+   */
   readonly setsAside?: boolean | undefined;
-  /** Of the member that starts on it; by default the one that gave the backup. */
+  /** Name of the restored member. Defaults to the member that the backup was taken from. */
   readonly name?: string | undefined;
-  /** Name of the cluster whose place it takes. */
+  /** Name of the cluster that the restored one replaces. */
   readonly replaces?: string | undefined;
-  /** For the audit. */
+  /** The actor to record in the audit log. */
   readonly who: string;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
@@ -41,8 +44,9 @@ export interface RestoreOptions {
 export type Restored = Awaited<ReturnType<typeof restoreBackup>>;
 
 /**
- * Rejects with CORRUPT for what is damaged, NEWER_VERSION for what only a newer build reads, INVALID_ARGUMENT for what is
- * no backup, or of a cluster with another name than the one to be replaced. `out` is not there then.
+ * Restores a backup. Rejects with CORRUPT if it is damaged, with NEWER_VERSION if it needs a newer
+ * build, and with INVALID_ARGUMENT if the file is not a backup or comes from a cluster other than
+ * the one to replace. `out` is not created on failure.
  */
 export function restoreBackup(options: RestoreOptions) {
   const { file, out, clock, setsAside } = options;
@@ -73,7 +77,7 @@ export function restoreBackup(options: RestoreOptions) {
       await saveChanges(store, tree, { snapshot: next, time: context.time, digest });
       return next;
     });
-    /** Where the data are now that were there before. */
+    /** The path to which the previous content of the data directory was moved, if there was any. */
     const before = await put(made, nowMs);
     return { head, history, self, before };
   });
@@ -86,8 +90,9 @@ interface Terms {
 }
 
 /**
- * In the place of the one that was saved its generation follows the clock, too: nobody knows here how often that cluster
- * was recovered or restored since.
+ * Returns the cluster epoch of the restored cluster. When it replaces the original, the generation
+ * is derived from the clock, because the number of recoveries and restores since the backup is
+ * unknown.
  */
 function historyOf({ cluster, history }: BackupHead, { self, nowMs, replaces }: Terms): History {
   if (replaces === undefined) return firstHistory(clusterIdOf([self]));
@@ -112,15 +117,22 @@ interface Passed {
 }
 
 /**
- * Of a state that passes by, the rows that a restore may change: ephemeral nodes, all nodes above them, and whatever
- * is no node. They make a small tree by themselves, and the million others need not be looked into.
+ * Collects from a stream of checkpoint rows those that a restore may change: ephemeral nodes, their
+ * ancestors, and all non-node rows. They form a small tree of their own, so the remaining rows need
+ * not be decoded.
  */
 export class ConcernedRows {
   readonly #kept: CheckpointRow[] = [];
-  /** Nodes whose keys begin the last one, each that of the next: those above it are among them. */
+  /**
+   * Stack of the nodes whose keys are prefixes of the current key. It includes all of the current
+   * node's ancestors.
+   */
   readonly #above: Passed[] = [];
 
-  /** The same rows; they must come in the order of their keys. */
+  /**
+   * Passes the rows through unchanged while collecting the affected ones. The rows must be in key
+   * order.
+   */
   async *among(
     rows: AsyncIterable<readonly CheckpointRow[]>,
   ): AsyncGenerator<readonly CheckpointRow[]> {
@@ -130,7 +142,10 @@ export class ConcernedRows {
     }
   }
 
-  /** Once all have passed. Throws CORRUPT where they make no state. */
+  /**
+   * Builds a tree from the collected rows after the stream has ended. Throws CORRUPT if they do not
+   * form a valid state.
+   */
   load(revision: Revision): Tree {
     const loading = new LoadingTree(revision, {});
     loading.add(this.#kept.sort(([a], [b]) => Buffer.compare(a, b)));
@@ -159,7 +174,7 @@ export class ConcernedRows {
     }
   }
 
-  /** A copy: the block that it came in is let go. */
+  /** Stores a copy of the row, so that the block it came from can be freed. */
   #keep([key, value]: CheckpointRow): void {
     this.#kept.push([key.slice(), value.slice()]);
   }

@@ -1,6 +1,6 @@
 /**
- * What one data directory still holds after a majority was lost. It is read through a copy, so that nothing in it
- * changes; it stays locked meanwhile, so that no member starts on it.
+ * Reads a data directory that survived the loss of a majority. It is read through a copy so that it
+ * is never modified, and it stays locked so that no member can start on it.
  */
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
@@ -19,41 +19,48 @@ import { readFolder } from '../data-dir.js';
 import { readState, refuseNewer } from '../replica/recovery.js';
 import { DEFAULT_TUNING } from '../tuning.js';
 
-/** What it says of itself. */
+/** Summary of the identity and log in a surviving data directory. */
 export interface Holding {
   readonly folder: string;
   readonly name: string;
   readonly memberId: MemberId;
   readonly history: History;
-  /** The later history that this member was told of: it has ended. */
+  /** The later cluster epoch that superseded this member's, if it learned of one. */
   readonly endedBy: History | undefined;
-  /** Its last entry; index 0: nothing that is sound. */
+  /** The last log entry. Index 0 means that no entry is intact. */
   readonly last: { readonly index: Index; readonly term: Term };
-  /** Of that entry, milliseconds since 1970. */
+  /** Timestamp of the last log entry, in milliseconds since the Unix epoch. */
   readonly time: number;
-  /** As far as it knew entries to be committed. */
+  /** The highest index that the member knew to be committed. */
   readonly commitIndex: Index;
   readonly configuration: Configuration;
-  /** Any of these may decide: the last that it knows to be committed, and those after it. */
+  /**
+   * The configurations that may be in effect: the last one known to be committed, and all later
+   * ones.
+   */
   readonly inForce: readonly Configuration[];
-  /** What is wrong with it: more may have been there. */
+  /** Description of any damage to the data. If set, later entries may have been lost. */
   readonly damage: string | undefined;
 }
 
-/** The state after the last entry. */
+/** The state after applying the last log entry. */
 export interface Reached {
   readonly tree: Tree;
   readonly time: number;
 }
 
-/** Without checkpoints and logs that were set aside: they are large, and not needed here. */
+/**
+ * Selects the files to copy. Checkpoints and logs that were set aside as damaged are large and not
+ * needed.
+ */
 const isNeeded = (name: string): boolean => isData(name) && !name.startsWith('damaged-');
 
 export type Survivor = Awaited<ReturnType<typeof openSurvivor>>;
 
 /**
- * `copy`: where it may keep one. `isLocked`: by the caller already. Rejects with INVALID_ARGUMENT where no member of a cluster kept its data, with
- * EBUSY while a process uses it, with CORRUPT when it cannot be told whose it is.
+ * Opens a surviving data directory through a copy at `copyDir`. `isLocked` means that the caller
+ * already holds its lock. Rejects with INVALID_ARGUMENT if it contains no member data, with EBUSY
+ * if a process is using it, and with CORRUPT if its identity is unreadable.
  */
 export async function openSurvivor(folder: string, copy: string, isLocked = false) {
   if (!isLocked) await settleUnlocked(folder);
@@ -84,7 +91,10 @@ export async function openSurvivor(folder: string, copy: string, isLocked = fals
   }
 }
 
-/** The state after the last entry of the log; or why it cannot be had. Once. */
+/**
+ * Replays the log and returns the resulting state, or an error message if it cannot be rebuilt.
+ * Call only once per survivor.
+ */
 export async function replay({ opened, holding }: Survivor): Promise<Reached | string> {
   const { checkpoints, recovered } = opened;
   const state = await readState(opened, DEFAULT_TUNING);
@@ -96,7 +106,10 @@ export async function replay({ opened, holding }: Survivor): Promise<Reached | s
   return { tree, time: Math.max(time, holding.time) };
 }
 
-/** Where nothing can be written nobody runs. */
+/**
+ * Locks a data directory and returns the unlock function. A read-only file system needs no lock,
+ * because no member can run on it.
+ */
 async function lock(folder: string): Promise<() => Promise<void>> {
   const problem = await access(folder, constants.W_OK).catch((error) => error.code);
   if (problem === 'EROFS') return async () => {};
@@ -124,7 +137,7 @@ function describeLog({ recovered, checkpoint, stateDamage }: OpenedLog) {
   };
 }
 
-/** Entries that the state holds already are passed over. */
+/** Applies a log batch, skipping entries that the state already includes. */
 function applyRun(tree: Tree, { kind, term, time, first, count, offsets, bytes }: Run): void {
   for (let i = 0; i < count; i++) {
     const context = { revision: asRevision(first + i), term, time };
@@ -138,13 +151,15 @@ function applyRun(tree: Tree, { kind, term, time, first, count, offsets, bytes }
   }
 }
 
-/** More entries than any cluster writes in a second: an index that follows the clock is never reached by the log before. */
+/**
+ * Log indexes reserved per second of wall-clock time. No cluster writes this many entries, so an
+ * index derived from the clock always exceeds the old log.
+ */
 const INDEXES_A_SECOND = 2 ** 20;
 
 /**
- * Of what survived: whose log counts, and where the next history begins. Decides, and reads nothing.
- *
- * The furthest log first; those of an earlier history than the others, or with nothing sound, are left out.
+ * Sorts the surviving data directories with the most advanced log first. Those from an earlier
+ * cluster epoch, or without an intact entry, are omitted. Performs no I/O.
  */
 export function rankHoldings(holdings: readonly Holding[]): Holding[] {
   const lineages = new Set(holdings.map(({ history }) => history.lineage));
@@ -169,7 +184,10 @@ function describe({ folder, history }: Holding): string {
   return `${folder} of ${historyToken(history)}`;
 }
 
-/** Above every revision that the cluster has given out, so that none ever goes back; `reached`: the last one known. */
+/**
+ * Returns a clock-derived index above every revision that the cluster has issued, so that revisions
+ * never go backwards. `highestIndex` is the highest known index.
+ */
 export function firstIndexAfter(reached: number, nowMs: number): Index {
   const first = Math.floor(nowMs / 1_000) * INDEXES_A_SECOND;
   if (first > reached) return asIndex(first);
@@ -181,7 +199,7 @@ export function firstIndexAfter(reached: number, nowMs: number): Index {
   );
 }
 
-/** One more than all that anybody here has heard of. */
+/** Returns a generation higher than any that the surviving data directories know of. */
 export function nextGeneration(holdings: readonly Holding[]): number {
   const known = holdings.flatMap(({ history, endedBy }) => [history, endedBy ?? history]);
   return Math.max(...known.map(({ generation }) => generation)) + 1;

@@ -1,6 +1,6 @@
 /**
- * Room on the disk of the data directory, asked for in the background every few seconds: whoever wants to
- * know gets the last answer at once. A disk that does not answer is asked again later, never twice at once.
+ * Polls the free space on the data directory's disk every few seconds, so that callers can read the
+ * latest result without blocking. If the disk hangs, polls never overlap.
  */
 import { statfs } from 'node:fs/promises';
 
@@ -26,7 +26,7 @@ export function watchDiskSpace(directory: string) {
   const timer = setInterval(() => void ask(), INTERVAL_MS).unref();
   void ask();
   return {
-    /** undefined while it is not known, or cannot be. */
+    /** The latest free and total bytes, or undefined if they are unknown. */
     get room() {
       return room;
     },

@@ -1,6 +1,6 @@
 /**
- * The disk of the log while the member runs: whether it keeps up with the writes, and whether the log is still there.
- * Once it has stalled it is tried with small writes until it is well again.
+ * Monitors the disk of the Raft log: whether it keeps up with writes, and whether the log files
+ * still exist. A stalled disk is probed with small writes until it recovers.
  */
 
 import type { Logger } from '../../lib/environment.js';
@@ -11,24 +11,30 @@ export interface LogDiskPorts {
   readonly log: Pick<LogStore, 'append' | 'isInPlace'>;
   readonly logger: Logger;
   healthChanged(isSick: boolean): void;
-  /** Nothing that is written there can be relied on. */
+  /** Called on a fatal disk error, after which nothing written to the disk can be trusted. */
   failed(reason: unknown): void;
 }
 
-/** `limitMs`: a write that takes longer makes it sick. */
+/**
+ * Starts monitoring the log's disk. A write that takes longer than `limitMs` marks the disk as
+ * stalled.
+ */
 export function watchLogDisk(
   { log, logger, healthChanged, failed }: LogDiskPorts,
   options: { readonly limitMs: number; readonly tickMs: number },
 ) {
-  /** Is told of each write. */
+  /** Must be notified of the start and end of every log write. */
   const health = new DiskHealth(options);
   const lookForLog = watchPlace(log, failed);
-  /** Nothing but a sync. */
+  /** Probes the disk with an empty append, which performs only an fsync. */
   const probe = (): void => {
     health.began(true);
     log.append({ runs: [] }).then(() => health.ended(), failed);
   };
-  /** Looks at the clock, since a disk that stalls ends no write. */
+  /**
+   * Checks the disk on a timer, because a stalled disk never completes the write that would trigger
+   * a check.
+   */
   const tick = (nowMs: number): void => {
     const wasSick = health.isSick;
     lookForLog(nowMs);
@@ -49,23 +55,26 @@ interface Write {
   readonly isProbe: boolean;
 }
 
-/** Of the bound for a write: a probe this slow says that the disk is not well yet. */
+/**
+ * A write counts as fast if it takes at most this fraction of the stall limit. A slower one
+ * restarts the recovery count.
+ */
 const QUICK_SHARE = 0.25;
 const QUICK_PROBES = 5;
 const PROBE_INTERVAL_MS = 500;
 
 /**
- * Whether the log's disk keeps up. A write that does not end within the bound makes it sick, at once; it is well
- * again when that write has ended and several small ones of our own, some time apart, were quick. Time is credited a
- * few ticks at most, so that a process that stood still does not blame its disk for it.
+ * Stall detector for the log's disk. The disk is stalled as soon as a write exceeds the limit. It
+ * recovers after that write completes and several spaced probe writes are fast. Each tick adds at
+ * most two tick lengths to the clock, so that a paused process does not blame its disk.
  */
 export class DiskHealth {
   readonly #limitMs: number;
   readonly #tickMs: number;
-  /** The credited time. */
+  /** Elapsed time, excluding process pauses. */
   #nowMs = 0;
   #tickedAtMs: number | undefined;
-  /** Under way, oldest first: they end in this order. */
+  /** Writes in flight, oldest first. They complete in this order. */
   readonly #writes: Write[] = [];
   #isSick = false;
   #quickProbes = 0;
@@ -80,7 +89,7 @@ export class DiskHealth {
     return this.#isSick;
   }
 
-  /** Of the oldest write under way. */
+  /** How long the oldest write in flight has been waiting. */
   get waitingMs(): number {
     const oldest = this.#writes[0];
     return oldest === undefined ? 0 : this.#nowMs - oldest.begunAtMs;
@@ -97,7 +106,7 @@ export class DiskHealth {
     else if (write?.isProbe === true) this.#quickProbes++;
   }
 
-  /** Changes `isSick`, which nothing else does. */
+  /** Advances the clock and updates `isStalled`, which changes only here. */
   tick(nowMs: number): void {
     const passedMs = nowMs - (this.#tickedAtMs ?? nowMs);
     this.#tickedAtMs = nowMs;
@@ -111,7 +120,7 @@ export class DiskHealth {
     }
   }
 
-  /** True when a small write of our own is due. */
+  /** Returns true if a probe write is due, and records that it is being started. */
   takeProbe(): boolean {
     if (!this.#isSick || this.#writes.some(({ isProbe }) => isProbe)) return false;
     if (this.#nowMs - this.#probedAtMs < PROBE_INTERVAL_MS) return false;
@@ -124,13 +133,13 @@ const LOST =
   'the log was removed from the data directory, or its volume unmounted: put it back, and start this member again';
 
 /**
- * Whether the log is still where the next start will look for it. A process keeps what it holds open though its
- * directory was removed under it, and would acknowledge what nobody can find again.
+ * Checks that the log files are still where the next start expects them. A process can keep writing
+ * to open files after their directory is deleted, and would then acknowledge writes that are lost.
  */
 function watchPlace(log: Pick<LogStore, 'isInPlace'>, lost: (error: unknown) => void) {
   let askedAtMs = 0;
   let isAsking = false;
-  /** Asks now and then, never twice at once. */
+  /** Runs the check periodically, never concurrently. */
   return (nowMs: number): void => {
     if (isAsking || nowMs - askedAtMs < LOG_PLACE_CHECK_MS) return;
     askedAtMs = nowMs;

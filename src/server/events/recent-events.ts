@@ -1,6 +1,7 @@
 /**
- * What has happened in the default namespace of late, as this member applied it, in bounded memory. After a restart it has what the
- * replicated record of departures still says; the other members know the rest.
+ * Bounded in-memory history of recent cluster events in the default namespace, as applied by this
+ * member. After a restart it contains only what the replicated departure records provide; the other
+ * members have the rest.
  */
 import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
 import { Fifo } from '../../lib/collections/queue.js';
@@ -37,16 +38,16 @@ export class RecentEvents {
   readonly #state: State;
   readonly #since: number;
   readonly #crowds = new Fifo<Crowd>();
-  /** How many crowds there have been, which numbers them. */
+  /** Number of bulk changes created so far, used to number the next one. */
   #begun = 0;
   readonly #leavers = new Leavers();
-  /** Those that may still grow. */
+  /** The latest bulk change of each kind, to which instances may still be added. */
   readonly #latest = new Map<BulkChangeKind, Crowd>();
   readonly #leaders = new Fifo<LeaderEvent>();
-  /** What was applied, or found in the record, so far. */
+  /** The highest revision processed so far, whether applied or backfilled. */
   #seen: Revision = NO_INDEX;
 
-  /** `now`: milliseconds since 1970. */
+  /** `now` is in milliseconds since the Unix epoch. */
   constructor(state: State, now: number) {
     this.#state = state;
     this.#since = now;
@@ -63,7 +64,10 @@ export class RecentEvents {
     if (left !== undefined) for (const one of left) this.#leave(one);
   }
 
-  /** Of what this member has not applied itself, because the state came as a whole, the record says who left. */
+  /**
+   * Backfills from the replicated departure records the departures that this member did not apply
+   * itself, because it loaded a checkpoint.
+   */
   recall(): void {
     const { tree } = this.#state;
     const missed = [...tree.departuresSince(this.#seen)].slice(-TIMELINE_RECALLED_MAX);
@@ -80,7 +84,10 @@ export class RecentEvents {
     this.#seen = tree.revision;
   }
 
-  /** `leader`: its name; empty: there is none. `now`: milliseconds since 1970. */
+  /**
+   * Records a leader change. `leader` is the leader's name, or empty if there is none. `now` is in
+   * milliseconds since the Unix epoch.
+   */
   follows(leader: string, term: number, now: number): void {
     const last = this.#leaders.at(this.#leaders.length - 1);
     if (last?.leader === leader && (last.term === term || leader === '')) return;
@@ -89,7 +96,10 @@ export class RecentEvents {
     if (this.#leaders.length > TIMELINE_LEADERS_MAX) this.#leaders.shift();
   }
 
-  /** Everything that had not ended before `from`, milliseconds since 1970; of an instance, the crowd in which it left last. */
+  /**
+   * Returns the events that lasted until `from` (milliseconds since the Unix epoch) or later. If
+   * `instance` is given, returns only the bulk change in which it last left.
+   */
   timeline(from: number, instance = ''): Timeline {
     if (instance !== '') {
       const events = this.#crowdOf(instance).filter(({ until }) => until >= from);
@@ -103,7 +113,9 @@ export class RecentEvents {
     return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };
   }
 
-  /** None, or one. */
+  /**
+   * Returns the bulk change in which the instance last left, as a list with at most one element.
+   */
   #crowdOf(instance: string): BulkChangeEvent[] {
     const number = this.#leavers.crowdOf(instance);
     const crowds = [...this.#crowds].filter((crowd) => crowd.number === number);
@@ -112,12 +124,13 @@ export class RecentEvents {
 
   #leave({ node, owner, leave, data }: Leaving): void {
     if (rootAbove(node.path) !== ROOT) return;
-    // A suspect that registers again has come back: nothing was replaced.
+    // A suspect that registers again has recovered, so this is not a replacement.
     if (leave.cause === 'takeover' && owner?.keeping === 'loss') return;
     const service = nameOf(node.parent!.path);
     const id = nameOf(node.path);
     const reason = DEPARTURE_REASONS[leave.cause];
-    // After a start the log tells once more what was counted before.
+    // Do not count departures from before startup: the log replays entries that were already
+    // counted.
     if (leave.time >= this.#since) this.departures.add(service, reason);
     const traits = (): Traits => {
       return { ...traitsOf(service, id, data), reason, member: owner?.member ?? '' };
@@ -159,10 +172,13 @@ function traitsOf(service: string, id: string, data: Uint8Array): Traits {
   return { service, zone: spec?.zone, host: spec?.address, version: spec?.tags.version };
 }
 
-/** "/services/web/a" in parts. */
+/** Number of elements when an instance path such as "/services/web/a" is split at slashes. */
 const INSTANCE_DEPTH = 4;
 
-/** The same cause also ends a listing: by a deletion, or by state DOWN after a probe timeout. */
+/**
+ * Returns whether the event lists a suspect. The cause 'loss' also ends a listing, by a deletion or
+ * by state DOWN after a probe timeout.
+ */
 function isSuspectListed({ type, cause, path, data }: TreeEvent): boolean {
   if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
   return decodeSpec('', '', data)?.suspect === true;
@@ -173,7 +189,9 @@ function isReclaim({ cause, path }: TreeEvent): boolean {
   return cause === 'reclaim' && isWithin(path, SERVICES_ROOT);
 }
 
-/** Of an instance that was not on the roll. A node that holds nothing yet is no news. */
+/**
+ * Returns whether the event registers a new instance. A node that has no data yet does not count.
+ */
 function isJoin(event: TreeEvent): boolean {
   const { type, path } = event;
   if (type !== 'created' && event.wasVacant !== true) return false;
@@ -182,12 +200,12 @@ function isJoin(event: TreeEvent): boolean {
 }
 
 /**
- * In which crowd each instance left last. A crowd names three, and the replicated record keeps the last fifty of each
- * service: of two hundred that vanish, the others could not be explained. In two halves, the older of which goes as a
- * whole.
+ * Maps each departed instance to the bulk change in which it last left. A bulk change names only
+ * three instances and the replicated records keep fifty per service, which cannot explain 200
+ * simultaneous departures. The map has two generations, and the older one is dropped as a whole.
  */
 export class Leavers {
-  /** By "service/id", the number of the crowd. */
+  /** Bulk change number by "service/id". */
   #latest = new Map<string, number>();
   #former: ReadonlyMap<string, number> = new Map();
 
@@ -204,7 +222,10 @@ export class Leavers {
   }
 }
 
-/** With counts of their own; the others are summed under "(other)". As many as other metrics show. */
+/**
+ * Maximum number of services with their own counters, the same as in other metrics. The rest are
+ * summed under "(other)".
+ */
 const SERVICES_MAX = 100;
 const OTHER = '(other)';
 
@@ -217,13 +238,16 @@ export interface DepartureCount {
 }
 
 /**
- * How many registrations have ended since the start, by service and reason. A service keeps its own count for as long
- * as the member lives, because a counter that moves from one name to another looks like new departures.
+ * Counts ended registrations since startup, by service and reason. A service keeps its own counter
+ * until the member restarts, because moving a count between labels would look like new departures.
  */
 export class DepartureCounts {
   readonly #services = new Map<string, Counts>();
 
-  /** A service is there. Its counts begin at 0, so that the first departure is a rise. */
+  /**
+   * Returns a service's counters, creating them at 0 so that the first departure shows as an
+   * increase.
+   */
   begin(service: string): Counts {
     const name = this.#services.size < SERVICES_MAX ? service : OTHER;
     const known = this.#services.get(service) ?? this.#services.get(name);
@@ -245,7 +269,10 @@ export class DepartureCounts {
     this.begin(service)[reason]++;
   }
 
-  /** `services`: that there are, with 0 where none has left. */
+  /**
+   * Lists all counters. `services` are the existing services, which are included with 0 if they
+   * have no departures.
+   */
   all(services: readonly string[] = []): DepartureCount[] {
     for (const service of services) this.begin(service);
     return [...this.#services].flatMap(([service, counts]) =>
@@ -254,24 +281,24 @@ export class DepartureCounts {
   }
 }
 
-/** Who comes within this of the last belongs to the same crowd… */
+/** An instance change within this time of the previous one belongs to the same bulk change. */
 const GAP_MS = 10_000;
-/** …which lasts no longer than this: a rolling update of an hour is no single event. */
+/** Maximum duration of a bulk change, so that an hour-long rolling update is not a single event. */
 const SPAN_MS = 60_000;
 const NAMES_MAX = 3;
-/** Values shown of each trait. */
+/** Number of most common values to report per attribute. */
 const SHARES_MAX = 3;
-/** Past CROWD_SAMPLE_MAX, one of so many is looked at. */
+/** After CROWD_SAMPLE_MAX instances, only one in this many is sampled for attributes. */
 const SAMPLED_OF = 16;
 
 type Traits = { readonly [Name in AttributeName]?: string | undefined };
 
 interface Mover {
-  /** "service/id". */
+  /** The instance name, as "service/id". */
   readonly name: string;
   readonly time: number;
   readonly revision: Revision;
-  /** Asked only of those that are looked at. */
+  /** Returns the instance's attributes. Called only for sampled instances. */
   readonly traits: () => Traits;
 }
 
@@ -283,11 +310,11 @@ type Facts = {
 };
 
 /**
- * Instances that came or went together, and what they have in common. Two hundred that vanish with their zone are one
- * event that says so, and take the room of one.
+ * Aggregates instances that joined or left together, with the attributes they have in common. For
+ * example, 200 instances lost with their zone become one small event that names the zone.
  */
 class Crowd {
-  /** No other crowd of this member has it. */
+  /** Sequence number, unique on this member. */
   readonly number: number;
   readonly #facts: Facts;
   readonly #names: string[] = [];
@@ -322,14 +349,17 @@ class Crowd {
     return this.#facts.until;
   }
 
-  /** Worked out once for all that ask before somebody joins the crowd. */
+  /** The aggregated event, cached until another instance is added. */
   get event(): BulkChangeEvent {
     const shares = () => [...this.#shares].flatMap(([trait, counts]) => largest(trait, counts));
     this.#event ??= { ...this.#facts, names: [...this.#names], commonAttributes: shares() };
     return this.#event;
   }
 
-  /** Values past the bound are not told apart: then there is nothing that they share. */
+  /**
+   * Counts an attribute value. New values beyond the limit are ignored, because an attribute with
+   * that many values is not a common one.
+   */
   #note(trait: AttributeName, value: string): void {
     if (value.length > TRAIT_CHARACTERS_MAX) return;
     let counts = this.#shares.get(trait);

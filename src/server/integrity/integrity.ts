@@ -1,7 +1,8 @@
 /**
- * What a member does about a state that may be wrong: it says what its own comes to at every mark, follows
- * the comparison, and while the members are split without a majority it shows and takes nothing. Whether it
- * must be fenced is asked at the end of each turn, before anything of that turn is shown.
+ * Detects state divergence between members. At every digest marker, the member broadcasts its state
+ * digest and compares it with the others. While the members disagree without a majority, it serves
+ * no requests. Whether it must fence itself is checked at the end of each event-loop iteration,
+ * before any response is sent.
  */
 
 import { assert } from '../../lib/assert.js';
@@ -48,7 +49,9 @@ const SPLIT = notApplied(
   'the members hold different data, and no majority agrees: nothing is served until one does',
 );
 
-/** Several times as long as a first comparison takes. */
+/**
+ * How long to wait for the first digest comparison, which normally takes a fraction of this time.
+ */
 const UNCOMPARED_MS = 2_000;
 
 export class Integrity {
@@ -60,7 +63,7 @@ export class Integrity {
   #saidAtMs = 0;
   #movedAtMs = 0;
 
-  /** `sayMs`: so often the digest is said again. */
+  /** `broadcastIntervalMs` is the interval at which the latest digest is resent. */
   constructor(ports: IntegrityPorts, self: MemberId, sayMs: number) {
     const { peers, clock } = ports;
     this.#ports = ports;
@@ -73,7 +76,7 @@ export class Integrity {
     });
   }
 
-  /** Nobody knows who is right: set while nothing is served. */
+  /** Set while the members disagree without a majority. No requests are served then. */
   get split(): Split | undefined {
     return this.#split;
   }
@@ -83,8 +86,9 @@ export class Integrity {
   }
 
   /**
-   * Whether another may be given this state as a whole. In dispute it would outvote the right one; and one
-   * that was just loaded is compared first, unless nobody is there to compare it with.
+   * Whether this member may send its checkpoint to another. During a divergence, a copy could
+   * outvote the correct state. A freshly loaded state must be compared first, unless no peer has
+   * responded in time.
    */
   get mayHandOn(): boolean {
     if (this.#split !== undefined) return false;
@@ -116,7 +120,10 @@ export class Integrity {
     if (nowMs - this.#saidAtMs >= this.#sayMs) this.#say();
   }
 
-  /** This member is the odd one, and must not go on. */
+  /**
+   * Returns the mismatch if this member's digest differs from the majority's, in which case it must
+   * fence itself.
+   */
   judge(): Oddity | undefined {
     if (this.#ports.quarantine.isOn) return undefined;
     const nowMs = this.#ports.clock.nowMs();
@@ -132,7 +139,10 @@ export class Integrity {
     this.#split = split;
   }
 
-  /** Messages get lost, so the latest is said again and again. In quarantine it proves nothing. */
+  /**
+   * Sends the latest digest to all peers. It is repeated because messages can be lost. A
+   * quarantined member's digest is meaningless and not sent.
+   */
   #say(): void {
     this.#saidAtMs = this.#ports.clock.nowMs();
     const { latest } = this.#comparison;
@@ -154,14 +164,17 @@ export function describeOddity({ revision }: Oddity): string {
 
 export interface Split {
   readonly revision: Revision;
-  /** Of whom it is known. */
+  /** The digest of each member that has reported one. */
   readonly digests: ReadonlyMap<MemberId, string>;
 }
 
 interface ComparisonHost {
   readonly self: MemberId;
   voters(): readonly MemberId[];
-  /** It can be reached and compares its state: its digest will come. */
+  /**
+   * Returns true if the member is reachable and not quarantined, so that its digest can still
+   * arrive.
+   */
   mayYetSay(id: MemberId): boolean;
 }
 
@@ -170,35 +183,36 @@ interface Dissent extends Split {
 }
 
 /**
- * Whether the members hold the same state, judged at marks in the log: each says what its state comes to
- * there, and a majority of the voters decides. Who differs from it is odd; where no majority can be had, the
- * members are split. It only judges.
+ * Compares the members' state digests at digest markers in the log. A majority of the voters
+ * determines the correct digest, and a member that differs from it has a mismatch. Without a
+ * majority, the members have diverged. This class only evaluates; it takes no action.
  *
- * Invariant: digests are compared at one revision only, as applied; a state that came as a whole is new here.
+ * Invariant: digests are compared only at the same applied revision, and a state installed from a
+ * checkpoint starts without local digests.
  */
 export class Comparison {
   readonly #host: ComparisonHost;
-  /** By member, this one included, the newest marks in the order of their coming. */
+  /** The most recent digests of each member, including this one, by revision in arrival order. */
   readonly #digests = new Map<MemberId, Map<Revision, string>>();
-  /** A majority held the same there. */
+  /** The latest revision at which a majority had the same digest. */
   #agreedAt = 0;
   #dissent: Dissent | undefined;
   #hasNews = false;
-  /** Marks at which this member agreed with a majority… */
+  /** Number of digest markers at which this member agreed with a majority. */
   agreements = 0;
-  /** …and at which some member differed. */
+  /** Number of digest markers at which some member differed. */
   mismatches = 0;
 
   constructor(host: ComparisonHost) {
     this.#host = host;
   }
 
-  /** A majority has confirmed what this member holds, once at least. */
+  /** True once a majority has confirmed this member's digest at least once. */
   get hasAgreed(): boolean {
     return this.#agreedAt > 0;
   }
 
-  /** What this member says, and says again. */
+  /** This member's latest digest, which it broadcasts periodically. */
   get latest(): { readonly revision: Revision; readonly digest: string } | undefined {
     const last = [...(this.#digests.get(this.#host.self) ?? [])].at(-1);
     return last === undefined ? undefined : { revision: last[0], digest: last[1] };
@@ -214,12 +228,15 @@ export class Comparison {
     if (known.size > DIGEST_MARKS_KEPT) known.delete(known.keys().next().value!);
   }
 
-  /** The state was replaced by one that is not the outcome of what was compared. */
+  /** Discards the local digests, because the state was replaced by a checkpoint. */
   restart(): void {
     this.#digests.delete(this.#host.self);
   }
 
-  /** This member contradicts the majority: where, and how. */
+  /**
+   * Evaluates new digests. Returns the revision and digests if this member differs from the
+   * majority.
+   */
   judge(nowMs: number): Oddity | undefined {
     if (!this.#hasNews) return undefined;
     this.#hasNews = false;
@@ -236,7 +253,10 @@ export class Comparison {
     return undefined;
   }
 
-  /** Those who can still be heard get a while to decide it. */
+  /**
+   * Returns the current divergence, if any. Reachable voters that have not reported get up to
+   * DIGEST_SPLIT_MS to break the tie.
+   */
   split(nowMs: number): Split | undefined {
     const dissent = this.#dissent;
     if (dissent === undefined || nowMs - dissent.sinceMs >= DIGEST_SPLIT_MS) return dissent;
@@ -269,7 +289,10 @@ export class Comparison {
     this.#dissent = { revision, digests, sinceMs: this.#dissent?.sinceMs ?? nowMs };
   }
 
-  /** The odd one may be heard after the others have agreed; it will hear of them, and be fenced. */
+  /**
+   * Counts a differing digest that arrives after a majority has agreed. Its sender will see the
+   * majority's digests and fence itself.
+   */
   #noteLate(revision: Revision, digest: string): void {
     const own = this.#digests.get(this.#host.self)?.get(revision);
     if (own !== undefined && own !== digest) this.mismatches++;
@@ -297,7 +320,10 @@ const CLOSED = notApplied(
   'this member is in quarantine until it has fetched the state from the leader',
 );
 
-/** What others remember of this member and its disk does not have: then that is an old copy of itself. */
+/**
+ * Returns a reason if peers remember a term or log entry of this member that its disk lacks, which
+ * means that the disk is an old copy.
+ */
 export function lossOf({ term, index }: Remembered, raft: Raft): string | undefined {
   if (term > raft.term) return `it voted in term ${term}, and its disk ends in term ${raft.term}`;
   if (index <= raft.lastIndex) return undefined;
@@ -305,10 +331,10 @@ export function lossOf({ term, index }: Remembered, raft: Raft): string | undefi
 }
 
 /**
- * A member whose disk was damaged may lack what it once acknowledged. Until that is refetched it gives no
- * votes, does not campaign and answers no client. The end is proven by an entry of its own, proposed after
- * this start: whatever a leader still counts this member for stands before that entry in the log. Applied
- * here, it says that all of it is here again, durable, and confirmed by a quorum.
+ * Quarantine of a member whose damaged disk may lack entries that it acknowledged. Until they are
+ * refetched, it does not vote, campaign or serve clients. Quarantine ends when a barrier entry that
+ * it proposed after this start is applied locally. Everything it ever acknowledged precedes that
+ * entry, so all of it is then present, durable and confirmed by a quorum.
  */
 export type Quarantine = ReturnType<typeof createQuarantine>;
 
@@ -323,10 +349,13 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
       phase = 'refetching';
       changed(true);
       intake.close(CLOSED);
-      // The first of this boot: no client's request can come before it.
+      // This is the first proposal of this boot, so no client request can precede it.
       addMark(changes, host, { deliver: () => {}, untilMs: Number.POSITIVE_INFINITY });
     },
-    /** True once, when the proof is applied: the record of the quarantine may go from the disk. */
+    /**
+     * Returns true exactly once, when the barrier has been applied. The quarantine record can then
+     * be deleted from disk.
+     */
     takeRefetched(): boolean {
       if (phase !== 'refetching') return false;
       if (state.tree.originNumber(changes.member, changes.boot) === 0) return false;
@@ -343,14 +372,15 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
 }
 
 /**
- * Why a member ends its life: what it holds contradicts the majority, and the next one begins in quarantine. And how
- * often that may be: a member that is fenced again and again has a fault that no refetching mends.
+ * Signals that a member stopped itself because its state differs from the majority's. It then
+ * restarts in quarantine. `FencingLimit` bounds these restarts, because repeated fencing indicates
+ * a fault that refetching cannot fix.
  */
 export class Fenced extends Error {
   override readonly name = 'Fenced';
 }
 
-/** Durable before the next life begins; what the log has under way is ended first. */
+/** Finishes pending log writes, then durably records the quarantine before the member restarts. */
 export async function recordFencing(log: LogStore, reason: string): Promise<Fenced> {
   await log.close();
   await log.quarantine(reason, { hardStateIntact: true, startsOver: true });
@@ -360,7 +390,7 @@ export async function recordFencing(log: LogStore, reason: string): Promise<Fenc
 export class FencingLimit {
   #atMs: number[] = [];
 
-  /** Whether this fencing may be followed by another life. */
+  /** Records a fencing and returns whether the member may restart after it. */
   allows(nowMs: number): boolean {
     this.#atMs = this.#atMs.filter((atMs) => atMs > nowMs - FENCINGS_WINDOW_MS);
     this.#atMs.push(nowMs);
@@ -371,21 +401,22 @@ export class FencingLimit {
 interface DigestMarksPorts {
   readonly proposer: Proposer;
   readonly state: { readonly tree: Pick<Tree, 'version'> };
-  /** False: the log takes nothing now. */
+  /** Proposes a batch. Returns false if the log does not accept proposals right now. */
   propose(batch: EntryBatch): boolean;
 }
 
 /**
- * When the leader puts a mark into the log, at which every member takes the digest of its state: every so many
- * revisions, some time after any change, and soon after somebody came whose state was just loaded.
+ * Decides when the leader proposes a digest marker, at which every member computes its state
+ * digest: after a number of revisions, some time after any change, and soon after a peer connects
+ * with a freshly loaded state.
  */
 export class DigestMarks {
   readonly #ports: DigestMarksPorts;
-  /** The last mark applied, and since when there is none newer. */
+  /** Revision and time of the last applied digest marker. */
   #revision = 0;
   #atMs = 0;
   #isProposed = false;
-  /** Somebody came. */
+  /** True if a marker was requested early, for example because a peer connected. */
   #isAwaited = false;
 
   constructor(ports: DigestMarksPorts) {
@@ -402,13 +433,16 @@ export class DigestMarks {
     this.#isAwaited = true;
   }
 
-  /** Another term, or another leader: what was proposed may be lost. */
+  /** Called when the term or leader changes, because a proposed marker may have been lost. */
   restart(): void {
     this.#isProposed = false;
     this.#isAwaited = true;
   }
 
-  /** At the leader. `isOpen`: the members are split, so marks are needed though nothing changes. */
+  /**
+   * Proposes a marker if one is due. Called on the leader. While `isDiverged` is true, markers are
+   * needed even without changes.
+   */
   tick(at: { readonly revision: number; readonly nowMs: number; readonly isOpen: boolean }): void {
     if (this.#isProposed || !this.#isDue(at)) return;
     this.#isProposed = this.#ports.propose(this.#encode());

@@ -1,10 +1,12 @@
 /**
- * The leader's countdowns: who has not been heard from for its timeout, whose disconnect grace is
- * over. Kept in *credited* milliseconds: a tick credits at most two tick lengths, so a stalled leader
- * charges its own pause to nobody (contract S6). Volatile: a new leader starts every countdown at full.
- * It names the sessions that are due; proposing their end, after a quorum round, is the caller's business.
+ * The leader's session expiry timers (a timer wheel), covering session timeouts and disconnect
+ * grace periods. They run on *credited* time: each tick adds at most two tick lengths, so a pause
+ * of the leader does not expire sessions (contract S6). The timers are not replicated; a new leader
+ * restarts all of them. This class only finds due sessions; the caller proposes their expiry after
+ * a quorum round.
  *
- * Invariant: no session is named before its timeout (or grace) of credited time after its last touch.
+ * Invariant: no session is due before its timeout (or grace) has elapsed in credited time since its
+ * last touch.
  */
 
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
@@ -34,11 +36,14 @@ interface Countdown {
   deadline: number;
   /** Credited time at which the grace is over; Infinity while attached. */
   graceDeadline: number;
-  /** Slot of the wheel it will be looked at next. */
+  /** The timer wheel slot in which the session is checked next. */
   slot: number;
-  /** Its end has been proposed: touches are not acknowledged any more. */
+  /** True once the expiry has been proposed. Touches are no longer acknowledged then. */
   ending: boolean;
-  /** The attachment whose loss was counted already; reports repeat until resolved. */
+  /**
+   * The attach epoch whose disconnect was already counted. Needed because reports repeat until they
+   * are resolved.
+   */
   droppedEpoch: number;
 }
 
@@ -64,7 +69,10 @@ export class SessionClocks {
   #turned = 0;
   #graceSessions = 0;
   #longestGraceMs = 0;
-  /** Of the sessions with grace: so long can the way back from a mass disconnect take. */
+  /**
+   * Longest timeout among sessions with a grace period, which bounds how long recovery from a mass
+   * disconnect can take.
+   */
   #longestTimeoutMs = 0;
   #graceSuspendedUntil = 0;
 
@@ -87,14 +95,20 @@ export class SessionClocks {
     return countdown && countdown.deadline - countdown.timeoutMs;
   }
 
-  /** Whether it has sent no touch for half its timeout, without having closed its connection. */
+  /**
+   * Returns whether the session has sent no touch for half its timeout, without having closed its
+   * connection.
+   */
   isSilent(session: SessionId): boolean {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined || this.#closed.has(session)) return false;
     return countdown.deadline - this.#now <= countdown.timeoutMs / 2;
   }
 
-  /** Whether it is silent and its timeout is over, so that its expiry is about to be proposed. */
+  /**
+   * Returns whether the session has missed its touches for the full timeout, so that its expiry is
+   * about to be proposed.
+   */
   isOverdue(session: SessionId): boolean {
     return this.isSilent(session) && this.#countdowns.get(session)!.deadline <= this.#now;
   }
@@ -103,7 +117,10 @@ export class SessionClocks {
     return this.#now < this.#graceSuspendedUntil;
   }
 
-  /** All that a new leader finds. Many without their connection are a mass disconnect that began before. */
+  /**
+   * Starts the timers of all sessions on a new leader. Many detached sessions indicate a mass
+   * disconnect that began earlier.
+   */
   startAll(sessions: Iterable<ClockedSession>): void {
     let detached = 0;
     for (const session of sessions) {
@@ -113,7 +130,10 @@ export class SessionClocks {
     if (this.#isMass(detached)) this.#suspendGraces();
   }
 
-  /** Opened, attached, or known when this member became leader: a full countdown. */
+  /**
+   * Starts a full timer for a session that was opened, attached, or found when this member became
+   * leader.
+   */
   start(session: ClockedSession): void {
     this.end(session.id);
     const { epoch, timeoutMs, graceMs } = session;
@@ -141,7 +161,10 @@ export class SessionClocks {
     this.#wheel.get(countdown.slot)?.delete(session);
   }
 
-  /** Heard from. False, and not to be acknowledged: it is not alive here, moved on, or its end is under way. */
+  /**
+   * Resets a session's timer. Returns false if the session is unknown, has moved or is expiring;
+   * the touch must not be acknowledged then.
+   */
   touch(session: SessionId, epoch: number): boolean {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined || countdown.ending || countdown.epoch !== epoch) return false;
@@ -149,7 +172,10 @@ export class SessionClocks {
     return true;
   }
 
-  /** Its connection was closed by the peer. True: its Detach should be proposed. */
+  /**
+   * Records that the client closed the session's connection. Returns true if a detach command
+   * should be proposed.
+   */
   dropped(session: SessionId, epoch: number): boolean {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined || countdown.epoch !== epoch) return false;
@@ -164,7 +190,10 @@ export class SessionClocks {
     return true;
   }
 
-  /** Its Detach was applied: the grace begins, unless too many went at once. */
+  /**
+   * Starts the grace period after the session's detach was applied, unless a mass disconnect has
+   * suspended grace periods.
+   */
   detached(session: SessionId, epoch: number): void {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined || countdown.epoch !== epoch || this.isGraceSuspended) return;
@@ -173,12 +202,15 @@ export class SessionClocks {
     this.#place(session, countdown);
   }
 
-  /** Time passes; what a stall took beyond two ticks is not charged. */
+  /** Advances credited time by at most two ticks, so that a process pause is not counted. */
   advance(elapsedMs: number): void {
     this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
   }
 
-  /** Those whose countdown is over, at most `limit`; they stay due until ended or touched. */
+  /**
+   * Returns up to `limit` sessions whose timer has expired. They remain due until they are ended or
+   * touched.
+   */
   due(limit: number): DueSession[] {
     const found: DueSession[] = [];
     const current = Math.floor(this.#now / this.#tickMs);
@@ -191,7 +223,10 @@ export class SessionClocks {
     return found;
   }
 
-  /** After the quorum round: still over? Marks it as ending. */
+  /**
+   * Called after the quorum round. If the session is still due, marks it as expiring and returns
+   * true.
+   */
   confirm({ session, epoch }: DueSession): boolean {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined || countdown.ending || countdown.epoch !== epoch) return false;
@@ -200,7 +235,10 @@ export class SessionClocks {
     return true;
   }
 
-  /** False when the limit was reached before the slot was empty. */
+  /**
+   * Collects the due sessions of a wheel slot and reschedules the others. Returns false if `limit`
+   * was reached first.
+   */
   #turn(slot: Set<SessionId>, limit: number, found: DueSession[]): boolean {
     for (const session of slot) {
       if (found.length >= limit) return false;
@@ -218,7 +256,7 @@ export class SessionClocks {
     return countdown.graceDeadline <= this.#now ? 'grace' : undefined;
   }
 
-  /** A session that is due is looked at again soon: its round may fail. */
+  /** Schedules a due session to be checked again soon, because its quorum round may fail. */
   #lookAgain(session: SessionId): void {
     const countdown = this.#countdowns.get(session)!;
     countdown.slot = this.#turned + LOOK_AGAIN_TICKS;
@@ -240,7 +278,10 @@ export class SessionClocks {
     return slot;
   }
 
-  /** Many at once is a proxy or a network, not so many deaths: graces are cancelled (contract 6). */
+  /**
+   * Counts a disconnect. Many at once indicate a proxy or network failure rather than crashes, so
+   * grace periods are cancelled (contract 6).
+   */
   #countDrop(): void {
     this.#drops.push(this.#now);
     const since = this.#now - this.#longestGraceMs;
@@ -248,7 +289,10 @@ export class SessionClocks {
     if (this.#isMass(this.#drops.length)) this.#suspendGraces();
   }
 
-  /** The same threshold for sessions without a grace, such as those of ZooKeeper's clients. */
+  /**
+   * Applies the mass disconnect threshold to sessions without a grace period, such as those of
+   * ZooKeeper clients.
+   */
   #closeWithoutGrace(session: SessionId, { timeoutMs }: Countdown): void {
     if (this.#now < this.#massCloseUntil) return;
     this.#closed.add(session);
@@ -263,7 +307,10 @@ export class SessionClocks {
     return dropped >= MASS_DISCONNECT_SESSIONS_MIN && dropped > sessions * MASS_DISCONNECT_SHARE;
   }
 
-  /** For as long as it may take everyone to come back: some attach, and drop once more on the way. */
+  /**
+   * Suspends grace periods for as long as all clients may need to reconnect; some disconnect again
+   * while doing so.
+   */
   #suspendGraces(): void {
     if (!this.isGraceSuspended)
       for (const [session, countdown] of this.#countdowns) {
@@ -274,19 +321,19 @@ export class SessionClocks {
   }
 }
 
-/** Session ticks until a due session whose end has not come is named again. */
+/** Number of session ticks after which a due session that has not ended is reported again. */
 const LOOK_AGAIN_TICKS = 10;
 
 interface ReaperPorts {
   readonly state: { readonly tree: Pick<Tree, 'reapables' | 'timedOverrides'> };
-  /** What the next run will be stamped with, at least. */
+  /** Returns a lower bound for the timestamp of the next log batch. */
   stampMs(): number;
   propose(body: LeaderCommand): void;
 }
 
 interface ReaperOptions {
   readonly tickMs: number;
-  /** How long a container stands without its last child. */
+  /** How long a container node is kept after its last child was deleted. */
   readonly containerIdleMs: number;
 }
 
@@ -297,21 +344,21 @@ interface Idle extends Pick<Reapable, 'createRevision' | 'modifyRevision' | 'chi
 }
 
 /**
- * What ends by itself, watched by the leader: containers whose last child went, ttl nodes past their time,
- * overrides past their `until`. Ages are counted in credited session ticks, so no pause and no clock's jump
- * ages anything (contract S6), and a new leader counts from the beginning. It looks at a bounded piece of
- * the candidates in each tick and proposes nothing twice while it is under way.
+ * Leader task that deletes expired items: empty containers, TTL nodes, and overrides past their
+ * `until`. Idle time is counted in credited session ticks, so pauses and clock jumps expire nothing
+ * (contract S6), and a new leader restarts the count. Each tick scans a bounded batch of
+ * candidates, and a pending deletion is never proposed twice.
  */
 export class Reaper {
   readonly #ports: ReaperPorts;
   readonly #options: ReaperOptions;
   readonly #walkNodes;
   readonly #walkOverrides;
-  /** Those of the last whole walk… */
+  /** Idle timers from the last complete scan, by path. */
   #known = new Map<string, Idle>();
-  /** …and of the one under way: who is not met again is forgotten. */
+  /** Idle timers from the scan in progress. Nodes that the scan does not find again are dropped. */
   #met = new Map<string, Idle>();
-  /** Ends of overrides under way. */
+  /** Overrides whose expiry has been proposed but not applied. */
   readonly #ending = new Set<string>();
   #now = 0;
   #left = 0;
@@ -323,7 +370,10 @@ export class Reaper {
     this.#walkOverrides = createWalk(() => ports.state.tree.timedOverrides());
   }
 
-  /** Once per session tick; what a stall took beyond two ticks ages nothing. */
+  /**
+   * Called once per session tick. At most two ticks of elapsed time are counted, so a pause expires
+   * nothing.
+   */
   tick(elapsedMs: number): void {
     this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#options.tickMs);
     this.#left = REAPS_PER_TICK_MAX;
@@ -336,7 +386,10 @@ export class Reaper {
     this.#walkOverrides(this.#now, (timed) => this.#lookAtOverride(timed, stampMs));
   }
 
-  /** A reap was applied: if the node is still there, something kept it, and counting begins anew. */
+  /**
+   * Called when a reap command was applied. If the node still exists, it changed in the meantime
+   * and its timer restarts.
+   */
   reapApplied(path: string): void {
     this.#known.delete(path);
     this.#met.delete(path);
@@ -346,7 +399,10 @@ export class Reaper {
     this.#ending.delete(keyOf(body));
   }
 
-  /** False: no more may be proposed in this tick. */
+  /**
+   * Proposes to reap the node if it is due. Returns false once this tick's proposal budget is used
+   * up.
+   */
   #look(node: Reapable): boolean {
     const known = this.#met.get(node.path) ?? this.#known.get(node.path);
     const countdown = isSameIdle(known, node) ? known : this.#start(node);
@@ -404,13 +460,16 @@ interface ReviewsPorts {
  * review of those sessions; what is removed is decided when the review is applied.
  */
 export function createReview({ state, wallMs, propose }: ReviewsPorts): () => void {
-  /** Of the rules that the walk under way, or the last one, is about. */
+  /** Version of the access rules that the current or last scan checks against. */
   let era: object | undefined;
   let rest: Iterator<Review> | undefined;
   let nextExpiry = Number.POSITIVE_INFINITY;
-  /** When that walk began. A clock that is set back before this may have skipped an expiry. */
+  /**
+   * Start time of that scan. If the clock is set back before it, a token expiry may have been
+   * skipped.
+   */
   let walkTime = 0;
-  /** Once per session tick. */
+  /** The returned function must be called once per session tick. */
   return () => {
     const { rights } = state.tree;
     const time = wallMs();
@@ -435,19 +494,22 @@ export function createReview({ state, wallMs, propose }: ReviewsPorts): () => vo
   };
 }
 
-/** Looked at in one piece: about a millisecond's worth. */
+/** Number of items scanned per batch, which takes about a millisecond. */
 const PIECE = 5_000;
-/** From the beginning of one walk to that of the next. */
+/** Minimum interval between the starts of two scans. */
 const INTERVAL_MS = 1_000;
 
 /**
- * Goes over a collection that changes meanwhile, again and again, a piece at a time. Whatever is in it all the time
- * is met once in every walk.
+ * Creates a repeating scan that visits a changing collection one batch at a time. An item that
+ * stays in the collection is visited once per scan.
  */
 function createWalk<T>(begin: () => Iterable<T>) {
   let rest: Iterator<T> | undefined;
   let begunAt = Number.NEGATIVE_INFINITY;
-  /** `look` answers whether to go on with this piece. True when a walk has come to its end. */
+  /**
+   * Scans one batch; `visit` returns false to end it early. Returns true when a full scan has
+   * completed.
+   */
   return (now: number, look: (item: T) => boolean): boolean => {
     if (rest === undefined) {
       if (now - begunAt < INTERVAL_MS) return false;

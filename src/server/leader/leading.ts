@@ -1,7 +1,8 @@
 /**
- * What a member does while it leads, beyond Raft: takes forwarded commands in order, keeps the
- * session countdowns, reaps what ends by itself, and proposes the ends that only a leader may propose, each after a quorum round
- * begun past its deadline (contract S4, S5). Nothing here survives the loss of leadership.
+ * The leader's duties beyond Raft: accepting forwarded commands in order, running the session
+ * expiry timers, reaping expired nodes, and proposing session expiries, each after a quorum round
+ * that started past the deadline (contract S4, S5). None of this state survives the loss of
+ * leadership.
  */
 import { versionNeeded } from '../../codec/command.js';
 import type { Clock } from '../../lib/environment.js';
@@ -28,12 +29,12 @@ import {
 } from './expiry-timers.js';
 import { SuspectMonitor } from './suspect-monitor.js';
 
-/** The log, as its leader writes to it. */
+/** The leader's interface for appending to the Raft log. */
 export interface LeaderLog {
   readonly term: Term;
-  /** What the next run will be stamped with, at least. */
+  /** Returns a lower bound for the timestamp of the next log batch. */
   stampMs(): number;
-  /** False: it takes nothing now. */
+  /** Proposes a batch. Returns false if the log does not accept proposals right now. */
   propose(batch: EntryBatch): boolean;
 }
 
@@ -53,7 +54,10 @@ export class Leading {
   readonly #tuning: LeadingTuning;
   readonly #acceptor: Acceptor;
   readonly #builder = new BatchBuilder();
-  /** Own proposals that the log has not taken: at most one a session. */
+  /**
+   * The leader's own proposals that the log has not accepted yet. Bounded, because there is at most
+   * one per session.
+   */
   #offers: EntryBatch[] = [];
   #advancedAtMs = 0;
   #tickedAtMs = 0;
@@ -61,14 +65,17 @@ export class Leading {
   #reaper!: Reaper;
   #review!: () => void;
   #suspects!: SuspectMonitor;
-  /** When it last looked for empty placeholder sessions. */
+  /** Time of the last check for empty placeholder sessions. */
   #lookedAtMs = 0;
-  /** Ends of nodes and overrides proposed so far. */
+  /** Number of node and override expiries proposed so far. */
   reaps = 0;
   #isOpen = false;
-  /** Rises with each term led: answers to questions of an earlier one are void. */
+  /**
+   * Incremented whenever leadership starts or ends, so that quorum responses from an earlier term
+   * are ignored.
+   */
   #tenure = 0;
-  /** Reports that came since the last session tick, to be confirmed. */
+  /** Callbacks that confirm the session reports received since the last session tick. */
   #reported: ((committed: Index) => void)[] = [];
 
   constructor(ports: LeadingPorts, tuning: LeadingTuning) {
@@ -86,7 +93,10 @@ export class Leading {
     return this.#isOpen;
   }
 
-  /** The first own entry is applied: countdowns start at full, commands are taken. */
+  /**
+   * Starts the leader duties once the term's first entry is applied: restarts all session timers
+   * and accepts commands.
+   */
   open(): void {
     this.#isOpen = true;
     this.#tenure++;
@@ -113,8 +123,9 @@ export class Leading {
   }
 
   /**
-   * Touches count from here; they are confirmed once a round begun after this has a quorum. All reports of one session
-   * tick share a round: each member's would cost everybody a heartbeat and its answer.
+   * Handles a member's session report. Its touches take effect immediately, and are confirmed once
+   * a later quorum round succeeds. All reports of one session tick share a round, because each
+   * round costs a heartbeat exchange with every member.
    */
   report(from: MemberId, report: SessionReport): void {
     if (!this.#isOpen) return;
@@ -138,14 +149,17 @@ export class Leading {
     });
   }
 
-  /** Before anything restarts a countdown: it would be short by the time since the last tick. */
+  /**
+   * Advances the session timers to the current time. Call before restarting a timer, or it would be
+   * short by the time since the last tick.
+   */
   advance(): void {
     const nowMs = this.#ports.clock.nowMs();
     this.#clocks.advance(nowMs - this.#advancedAtMs);
     this.#advancedAtMs = nowMs;
   }
 
-  /** Once per session tick. */
+  /** Runs the leader's periodic work. Called once per session tick. */
   tick(): void {
     if (!this.#isOpen) return;
     this.advance();
@@ -161,13 +175,16 @@ export class Leading {
     this.#endEmptyKeepers();
   }
 
-  /** An act of the leader's own, with what else this turn has. */
+  /** Adds a leader command to the batch for this event-loop iteration. */
   propose(body: LeaderCommand): void {
     const { proposer, state } = this.#ports;
     addOwnEntry(this.#builder, proposer, body, state.tree.version);
   }
 
-  /** What the log does not take now (a transfer may fail yet) is offered again: nobody else repeats it. */
+  /**
+   * Proposes the pending leader commands. Batches that the log rejects (during a leadership
+   * transfer, which may fail) are retried later, because nothing else resends them.
+   */
   proposeOwn(): void {
     if (this.#builder.count > 0) this.#offers.push(this.#builder.take());
     while (this.#offers.length > 0 && this.#ports.log.propose(this.#offers[0]!))
@@ -192,7 +209,7 @@ export class Leading {
     if (this.#isOpen) this.#clocks.touch(session, epoch);
   }
 
-  /** One of a leader's own proposals was applied, whoever made it. */
+  /** Called when a leader command is applied, whichever leader proposed it. */
   ownApplied(body: CommandBody): void {
     if (body.kind === 'reap') this.#reaper.reapApplied(body.path);
     else if (body.kind === 'expireOverride') this.#reaper.overrideApplied(body);
@@ -212,7 +229,7 @@ export class Leading {
     });
   }
 
-  /** What an earlier term has counted is void. */
+  /** Recreates all timers, discarding those of an earlier term. */
   #startOver(): void {
     const { state, log, clock } = this.#ports;
     const { sessionTickMs: tickMs, containerIdleMs } = this.#tuning;
@@ -233,7 +250,10 @@ export class Leading {
     for (const view of this.#ports.state.tree.sessions()) yield this.#clocked(view);
   }
 
-  /** A keeper's time goes on through changes of leader. For servers to come back it has a minute more in any case. */
+  /**
+   * A placeholder session's timeout continues across leader changes, but at least a minute remains
+   * so that servers can re-register.
+   */
   #clocked(view: SessionInfo): ClockedSession {
     if (!view.isKeeper) return view;
     const left = view.openedTime + view.timeoutMs - this.#ports.log.stampMs();
@@ -281,27 +301,34 @@ export class Leading {
   }
 }
 
-/** Between two looks for empty placeholder sessions. */
+/** Interval between checks for empty placeholder sessions. */
 const LOOK_MS = 1_000;
-/** As many as may expire meanwhile. */
+/**
+ * Maximum number of placeholder sessions ended per check. It equals the number of sessions that can
+ * expire between two checks.
+ */
 const KEEPERS_ENDED_MAX = 10 * EXPIRIES_PER_TICK_MAX;
 
 /**
- * Whether every member can read these. A member may have applied a raise before this one has: what it forwards
- * under the new version waits until then.
+ * Returns whether all entries are readable at the given cluster version. A follower may apply an
+ * upgrade before the leader does; commands that it forwards under the new version wait until the
+ * leader has too.
  */
 function isWithin({ count, offsets, bytes }: EntryBatch, version: number): boolean {
   for (let i = 0; i < count; i++) if (versionNeeded(bytes, offsets[i]) > version) return false;
   return true;
 }
 
-/** How large the entries are that this member has proposed as a leader: for graphs that people had before. */
+/**
+ * Last, minimum and maximum size of the entries that this member proposed as leader, for existing
+ * monitoring dashboards.
+ */
 export class ProposalSizes implements ProposalFigures {
   last = -1;
   min = -1;
   max = -1;
 
-  /** The same `propose`; what it has taken is counted. */
+  /** Wraps `propose` so that the entry sizes of accepted batches are recorded. */
   counted(propose: (batch: EntryBatch) => boolean): (batch: EntryBatch) => boolean {
     return (batch) => {
       const isTaken = propose(batch);
@@ -326,26 +353,33 @@ interface LeadershipPorts {
   readonly raft: Raft;
   readonly peers: Peers;
   readonly leading: Leading;
-  /** Another leads, or in another term. */
+  /** Called when the leader or the term changes. */
   moved(): void;
 }
 
-/** Heartbeats after whose silence a follower may hang. */
+/**
+ * A follower that has not responded for this many heartbeats may be hung, and is not offered
+ * leadership.
+ */
 const AWAKE_HEARTBEATS = 4;
 
 /**
- * This member's part in who leads: opens and closes leading as Raft says, hands the lead on when it leaves,
- * and keeps it from a member that is not fit: one whose disk does not keep up neither leads nor stands.
+ * Manages this member's leadership: starts and stops the leader duties as Raft's role changes, and
+ * transfers leadership on shutdown. A member with a stalled disk neither stays leader nor
+ * campaigns.
  */
 export class Leadership {
   readonly #ports: LeadershipPorts;
   readonly #awakeMs: number;
   #followed: { readonly leader: MemberId | undefined; readonly term: number };
-  /** Leading begins when this is applied; undefined while not a leader with a committed entry of its own. */
+  /**
+   * The index at which the leader duties start once it is applied. Undefined unless this member is
+   * a leader that has committed an entry in its term.
+   */
   #openAt: number | undefined;
   #isDiskSick = false;
   #isQuarantined = false;
-  /** The lead was offered to another because of the disk. */
+  /** True if a leadership transfer was already attempted because of the stalled disk. */
   #hasOffered = false;
 
   constructor(ports: LeadershipPorts, tuning: Tuning) {
@@ -358,7 +392,10 @@ export class Leadership {
     return this.#isDiskSick;
   }
 
-  /** True when leadership changed in a way that lets more be done in this turn. */
+  /**
+   * Starts or stops the leader duties to match Raft. Returns true if the change enables more work
+   * in this event-loop iteration.
+   */
   follow(): boolean {
     const { leading, raft } = this.#ports;
     const hasMoved = this.#noteMove();
@@ -375,7 +412,8 @@ export class Leadership {
 
   diskIs(health: 'ok' | 'sick'): void {
     this.#isDiskSick = health === 'sick';
-    // An open offer counts: a disk that is sick and well by turns must not begin a new one each time.
+    // A transfer in progress counts as an attempt, so that a flapping disk does not start a new one
+    // each time.
     this.#hasOffered = this.#ports.raft.isTransferring;
     this.#showFitness();
   }
@@ -385,7 +423,7 @@ export class Leadership {
     this.#showFitness();
   }
 
-  /** To whoever is awake and has most of the log. */
+  /** Transfers leadership to the responsive follower with the most complete log. */
   handOver(): void {
     const { raft, peers, clock } = this.#ports;
     const heirs = peers.heirs(clock.nowMs() - this.#awakeMs);
@@ -408,7 +446,10 @@ export class Leadership {
     return true;
   }
 
-  /** Offers the lead once; when nobody takes it, resigns, and whoever is elected leads. A single voter keeps it. */
+  /**
+   * Tries one leadership transfer, and resigns to force an election if that fails. A sole voter
+   * stays leader.
+   */
   #giveUp(): void {
     const { raft } = this.#ports;
     const isOnly = raft.configuration.voters.length < 2;
@@ -422,15 +463,18 @@ export class Leadership {
 const SPEED_AHEAD = 0.5;
 
 /**
- * What a leader stamps its entries with: the time of day, and it never runs back. Where the clock was set back, or the leader before had
- * one that was ahead, stamps go half as fast as time passes until the clock has caught up. If they stood still, whatever is judged by
- * the time between two changes would take a value that stood for an hour for one of that moment.
+ * Generates the leader's entry timestamps: wall-clock time that never goes backwards. If the clock
+ * was set back, or the previous leader's was ahead, timestamps advance at half speed until the
+ * clock catches up. If they stopped instead, changes made an hour apart would appear simultaneous.
  */
 export class Stamps {
   readonly #clock: Clock;
-  /** The last stamp that was applied here. */
+  /** Returns the timestamp of the last entry applied on this member. */
   readonly #applied: () => number;
-  /** With its fraction: stamps that are asked for each millisecond go on too. */
+  /**
+   * The last timestamp, including its fraction, so that it advances even if requested every
+   * millisecond.
+   */
   #last = 0;
   #askedMs = 0;
 
@@ -439,13 +483,14 @@ export class Stamps {
     this.#applied = applied;
   }
 
-  /** Milliseconds since 1970. */
+  /** Returns the next timestamp, in milliseconds since the Unix epoch. */
   next(): number {
     const nowMs = this.#clock.nowMs();
     const passedMs = nowMs - this.#askedMs;
     this.#askedMs = nowMs;
     const applied = this.#applied();
-    // Where others have stamped since, nobody knows how long ago that was.
+    // If another leader has written a later timestamp, the time elapsed since then is unknown, so
+    // add nothing.
     const least = applied > this.#last ? applied : this.#last + SPEED_AHEAD * passedMs;
     this.#last = Math.max(this.#clock.wallMs(), least);
     return Math.floor(this.#last);

@@ -29,11 +29,14 @@ import type { State } from '../../state/state-machine.js';
 import { addressKey } from '../../state/suspects.js';
 import type { SessionClocks } from './expiry-timers.js';
 
-/** A service is evaluated without a change too: an override of an unlisted suspect has no event. */
+/**
+ * Interval at which a service is evaluated even without a change, because an override of an
+ * unlisted suspect produces no event.
+ */
 const EVALUATE_EVERY_MS = 1_000;
 /** Instances and suspects that are read in one tick, after which other services wait. */
 const READS_PER_TICK = 4_000;
-/** The fixed cost of evaluating a service, in such reads. */
+/** The fixed cost of evaluating a service, counted as this many instance reads. */
 const READS_PER_SERVICE = 8;
 /** A result that took this many reads is used for `PAUSE_MS`, and a larger one in proportion. */
 const READS_PER_PAUSE = 2_000;
@@ -58,8 +61,9 @@ export interface SuspectMonitorDeps {
 
 interface Hold {
   /**
-   * `cut`: other instances were silent when it timed out, or a former leader listed it. `probe`: no
-   * other instance has answered a probe since. `recovery`: another suspect has come back.
+   * Why the suspect is held. `cut`: other instances were also missing heartbeats when it timed out,
+   * or a former leader listed it. `probe`: no other instance has responded to a probe since.
+   * `recovery`: another suspect has recovered.
    */
   readonly reason: 'cut' | 'probe' | 'recovery';
   readonly until: number;
@@ -68,24 +72,24 @@ interface Hold {
 }
 
 interface Timer {
-  /** Of the suspect's row: a later timeout of the same instance has a new timer. */
+  /** Revision of the suspect's row. A later timeout of the same instance gets a new timer. */
   readonly revision: number;
   readonly timedOutAt: number;
   hold: Hold | undefined;
-  /** The rule itself served it at the last evaluation. */
+  /** True if `selectSuspects` chose the suspect at the last evaluation. */
   wasSelected: boolean;
-  /** A proposal for it is not yet applied. */
+  /** True while a proposal for this suspect has not been applied. */
   isPending: boolean;
-  /** Another instance has registered at its address and port. */
+  /** True if another instance has registered at the suspect's address and port. */
   isReplaced: boolean;
 }
 
 interface Monitored {
   timers: ReadonlyMap<string, Timer>;
   dueAt: number;
-  /** It is not evaluated before this time, even if it is due. */
+  /** The service is not evaluated before this time, even if it is due. */
   pausedUntil: number;
-  /** What the last evaluation has decided, and has not been proposed yet. */
+  /** Updates that the last evaluation decided on and that have not been proposed yet. */
   planned: { readonly timer: Timer; readonly body: UpdateSuspect }[];
 }
 
@@ -99,7 +103,7 @@ type Named = Suspect & { readonly path: string };
 
 export class SuspectMonitor {
   readonly #deps: SuspectMonitorDeps;
-  /** The least recently evaluated comes first. */
+  /** Services with suspects, by path, least recently evaluated first. */
   readonly #services = new Map<string, Monitored>();
   /** Suspects of later revisions began under this leader. */
   readonly #firstRevision: number;
@@ -115,7 +119,7 @@ export class SuspectMonitor {
     this.#firstRevision = deps.state.tree.revision;
   }
 
-  /** Of the sessions that time out now, returns those whose instances stay listed. */
+  /** Returns the subset of the expiring sessions whose instances stay listed as suspects. */
   selectListed(sessions: readonly SessionId[]): ReadonlySet<SessionId> {
     const { members } = this.#deps.state.tree;
     const owned = sessions.flatMap((session) =>
@@ -167,7 +171,10 @@ export class SuspectMonitor {
     this.#proposePlanned();
   }
 
-  /** The instances and suspects that are served once the silent instances have timed out. */
+  /**
+   * Predicts which instances will be served as suspects once those that are missing heartbeats have
+   * timed out.
+   */
   #servedIfSilentExpire(path: string): ReadonlySet<string> {
     const { now } = this.#deps.sessions;
     const recent = this.#anticipated.get(path);
@@ -185,7 +192,10 @@ export class SuspectMonitor {
     return Math.floor((this.#reads - readsBefore) / READS_PER_PAUSE) * PAUSE_MS;
   }
 
-  /** Returns the suspects that begin to be served. */
+  /**
+   * Evaluates the services that are due, within this tick's read budget. Returns the suspects that
+   * should now be served.
+   */
   #evaluateDue(): SuspectInfo[] {
     const { now } = this.#deps.sessions;
     const readsMax = this.#reads + READS_PER_TICK;
@@ -260,7 +270,7 @@ export class SuspectMonitor {
     return { revision, timedOutAt, hold, wasSelected: false, isPending: false, isReplaced: false };
   }
 
-  /** A hold ends with its time, or as soon as the staggered timeouts that it bridges are over. */
+  /** Releases holds that have expired, or whose bridged series of staggered timeouts has ended. */
   #releaseHolds(
     service: Service,
     timers: Monitored['timers'],
@@ -308,9 +318,9 @@ export class SuspectMonitor {
   readonly #isOverdue = ({ owner }: ServiceMember): boolean => this.#deps.sessions.isOverdue(owner);
 
   /**
-   * Applies the rule as if the silent instances had timed out already. `whole` is its result for
-   * the service. `any` adds its result for each side of a split, because a side must not shrink to
-   * one instance either.
+   * Runs `selectSuspects` as if the instances that are missing heartbeats had already timed out.
+   * `servedForService` is the result for the whole service. `servedForAnySide` adds the result for
+   * each side of a traffic split, because a side must not shrink to one instance either.
    */
   #anticipate(service: Service, isSilent: (instance: ServiceMember) => boolean) {
     const { split } = service;
@@ -412,7 +422,10 @@ export class SuspectMonitor {
   }
 }
 
-/** When a hold can end without an event. Some depend on heartbeats, which have none. */
+/**
+ * Returns when a hold must be checked again. Holds that depend on heartbeats are checked on every
+ * tick, because heartbeats produce no events.
+ */
 function nextReviewOf(hold: Hold | undefined, { split }: Service): number {
   if (hold === undefined) return Number.POSITIVE_INFINITY;
   const followsHeartbeats =

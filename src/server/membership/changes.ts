@@ -1,6 +1,7 @@
 /**
- * The leader's part in who the members are: carries out what operators and newcomers ask, one change at a time, and
- * leads those that learn to their vote. An asker is answered when the change is committed, or cannot be any more.
+ * The leader's side of membership changes. It executes requests from operators and joining members
+ * one at a time, and promotes learners that have caught up. A request gets its response when the
+ * change is committed or can no longer be.
  */
 
 import { isReadable } from '../../codec/membership.js';
@@ -40,25 +41,31 @@ export interface ChangesPorts {
   readonly state: State;
   readonly clock: Clock;
   readonly outgoing: Pick<Outgoing, 'send'>;
-  /** Of this member. */
+  /** Returns the status of this member. */
   status(): MemberStatus;
   upgrade(request: UpgradeRequest, answer: (answer: MembershipAnswer) => void): void;
 }
 
-/** Newcomers ask one member after the other, and wait 3 s for each that is dead; who has not asked for so long is gone. */
+/**
+ * A joining member that sends no request for this long is considered gone. Joiners try one member
+ * after another and wait 3 s for each dead one.
+ */
 const WAITING_MS = 15_000;
 const OWN_STEPS_MS = 100;
-/** Between two ticks: this process stood still, and links may have ended meanwhile. */
+/**
+ * A gap this long between ticks means that this process was paused, and links may have closed
+ * meanwhile.
+ */
 const PAUSE_MS = 1_000;
 
-/** Under way for somebody who waits. */
+/** A membership change in progress whose requester is waiting for the response. */
 interface Open {
   readonly from: MemberId;
   readonly number: number;
   readonly text: string;
-  /** The change's place in the log… */
+  /** For a configuration change: its position in the log. */
   readonly at?: { readonly index: Index; readonly term: Term };
-  /** …or who is to lead. */
+  /** For a leadership transfer: the member that should become leader. */
   readonly heir?: MemberId;
 }
 
@@ -70,12 +77,15 @@ interface Waiting {
 export class MemberChanges {
   readonly #self: MemberId;
   readonly #ports: ChangesPorts;
-  /** Before that nobody could be heard, or it was for another leader to tell who lives. */
+  /**
+   * Start of uninterrupted observation as leader. A member's silence before this time does not
+   * count.
+   */
   #sinceMs: number;
   #tickedAtMs: number;
   readonly #silentMs: number;
   #open: Open[] = [];
-  /** Newcomers with barred names, by name. */
+  /** Members waiting to join under a barred name, by name. */
   readonly #waiting = new Recent<string, Waiting>(WAITING_NEWCOMERS_MAX);
   #steppedAtMs = 0;
 
@@ -106,7 +116,10 @@ export class MemberChanges {
     this.#carryOut({ from, number }, signed(plan, request.by));
   }
 
-  /** At the end of each turn: answers whose change is decided leave with what decided it. */
+  /**
+   * Responds to the changes that have been decided. Called at the end of each event-loop iteration,
+   * so that a response is sent with the messages that decided it.
+   */
   settle(): void {
     if (this.#open.length === 0) return;
     const open = this.#open;
@@ -160,7 +173,7 @@ export class MemberChanges {
     return raft.proposeConfiguration(next, clock.wallMs());
   }
 
-  /** Undefined while it may come either way. */
+  /** Returns the response for a pending change, or undefined while it is undecided. */
   #outcome({ at, heir, text }: Open): MembershipAnswer | undefined {
     const { raft } = this.#ports;
     if (at !== undefined) {
@@ -212,7 +225,7 @@ export class MemberChanges {
   }
 }
 
-/** For the audit. */
+/** Adds the actor and reason to a plan's audit entry. */
 function signed(plan: Plan, by: Operator): Plan {
   if (plan.type !== 'change' || plan.next.act === undefined) return plan;
   return { ...plan, next: { ...plan.next, act: { ...plan.next.act, ...by } } };
@@ -232,7 +245,7 @@ export interface QuestionsPorts {
   readonly outgoing: Pick<Outgoing, 'send'>;
 }
 
-/** More than an election takes. */
+/** Default timeout of a membership request. It is longer than an election takes. */
 const ANSWER_MS_DEFAULT = 5_000;
 
 interface Asked {
@@ -241,8 +254,9 @@ interface Asked {
 }
 
 /**
- * What is asked at this member about who the members are, on its way to the leader and back. Without a leader
- * it is answered here, with who is missing; one that is never answered ends with its deadline.
+ * Forwards membership requests from this member to the leader and returns the responses. Without a
+ * leader, it rejects them locally and names the unreachable voters. A request without a response
+ * times out.
  */
 export class MemberQuestions {
   readonly #self: MemberId;
@@ -250,14 +264,17 @@ export class MemberQuestions {
   readonly #asked = new Map<number, Asked>();
   #lastNumber: number;
 
-  /** `boot` rises with each start of this member. */
+  /** `boot` increases with each start of this member. */
   constructor({ self, boot }: { self: MemberId; boot: number }, ports: QuestionsPorts) {
     this.#self = self;
     this.#lastNumber = numbersFrom(boot);
     this.#ports = ports;
   }
 
-  /** `timeoutMs` 0: the default. Answers once. */
+  /**
+   * Sends a request to the leader and calls `respond` exactly once. A `timeoutMs` of 0 selects the
+   * default.
+   */
   ask(
     request: MembershipRequest,
     timeoutMs: number,
@@ -296,7 +313,8 @@ export class MemberQuestions {
 
   #refuseLeaderless(): MembershipAnswer {
     const { voters, learners } = this.#ports.raft.configuration;
-    // Nobody reports to one that waits to join: it does not know who is missing.
+    // A member that is still joining receives no status messages, so it cannot tell which voters
+    // are missing.
     if ([...voters, ...learners].every(({ id }) => id !== this.#self))
       return refusal('UNAVAILABLE', 'this member waits to join, too');
     return refusal('NO_QUORUM', this.#describeMissing());
@@ -328,7 +346,7 @@ export interface UpgradesPorts {
   readonly leading: { readonly isOpen: boolean; propose(body: LeaderCommand): void };
 }
 
-/** Whoever waits for an upgrade that is in the log, or on its way there. */
+/** An upgrade request that has been proposed and is waiting to be applied. */
 interface Waiter {
   readonly term: Term;
   readonly text: string;
@@ -336,16 +354,19 @@ interface Waiter {
 }
 
 /**
- * The leader's part in upgrades: raises the cluster version when an operator says so and every member knows the next.
- * Until then each can go back to the build that it had. By itself it raises that of a cluster whose operator wants no more
- * questions.
+ * The leader's side of upgrades. It raises the cluster version when an operator requests it and
+ * every member supports the new version; until then, members can be rolled back to their previous
+ * build. If automatic upgrades are enabled, it raises the version without a request.
  */
 export class Upgrades {
   readonly #self: MemberId;
   readonly #ports: UpgradesPorts;
   readonly #tuning: Pick<Tuning, 'maxSupportedVersion' | 'statusMs'>;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
-  /** What one leader proposes in its term is not lost while it leads. */
+  /**
+   * The last automatic proposal. It need not be repeated, because a leader's proposals are not lost
+   * within its term.
+   */
   #proposed: { readonly term: Term; readonly version: number } | undefined;
   #open: Waiter[] = [];
 
@@ -365,7 +386,7 @@ export class Upgrades {
     this.#lookedAtMs = nowMs;
     const { tree } = state;
     if (!tree.isVersionAuto) return;
-    // One that is down may come back with an older build.
+    // Count an unreachable member as the oldest version, because it may return with an older build.
     const version = Math.min(...this.#runners().map(({ known }) => known ?? FIRST_VERSION));
     const { term } = raft;
     if (version <= tree.version) return;
@@ -377,7 +398,8 @@ export class Upgrades {
   take({ isAuto, isDryRun, by }: UpgradeRequest, answer: Waiter['answer']): void {
     const { leading, raft, state } = this.#ports;
     const { term } = raft;
-    // Those of an earlier one were dropped, or will never be told apart from that.
+    // Discard requests from earlier terms: they were dropped, or their outcome cannot be
+    // determined.
     this.#open = this.#open.filter((one) => one.term === term);
     if (!leading.isOpen || this.#open.length >= MEMBERSHIP_QUESTIONS_MAX)
       return answer(refusal('BEHIND', 'the leader is not ready for changes: try again'));
@@ -389,7 +411,10 @@ export class Upgrades {
     leading.propose({ kind: 'upgrade', version: plan.version, isAuto, ...by });
   }
 
-  /** Entries are applied in the order in which they were proposed. */
+  /**
+   * Responds to the oldest pending upgrade, because entries are applied in the order in which they
+   * were proposed.
+   */
   applied(revision: Revision): void {
     const first = this.#open.shift();
     first?.answer(done(first.text, revision));
@@ -409,13 +434,16 @@ export class Upgrades {
 
 interface Runner {
   readonly name: string;
-  /** The newest cluster version that its build knows; undefined: it does not answer. */
+  /**
+   * The newest cluster version that the member's build supports. Undefined if the member is
+   * unreachable.
+   */
   readonly known: number | undefined;
 }
 
 interface Versions {
   readonly version: number;
-  /** Later ones rise by themselves. */
+  /** True if future cluster versions are enabled automatically. */
   readonly isAuto: boolean;
   readonly runners: readonly Runner[];
 }
@@ -423,10 +451,12 @@ interface Versions {
 type UpgradePlan =
   | { readonly type: 'refused'; readonly code: ErrorCode; readonly text: string }
   | { readonly type: 'nothing'; readonly text: string }
-  /** The version that holds then, which may be the present one. */
+  /** `version` is the cluster version after the change, which may equal the current one. */
   | { readonly type: 'change'; readonly version: number; readonly text: string };
 
-/** What an operator's word about the cluster version leads to, or why it has to wait. Pure. */
+/**
+ * Decides the result of an operator's upgrade request, or why it must wait. Has no side effects.
+ */
 function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
   const { version, runners } = versions;
   const newest = Math.max(version, ...runners.map(({ known = 0 }) => known));
@@ -455,7 +485,7 @@ function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
     };
   return {
     type: 'refused',
-    // Of one that was started a moment ago it is worth asking again.
+    // BEHIND is retryable, because an unreachable member may just have been restarted.
     code: behind.some(({ known }) => known !== undefined) ? 'NEWER_VERSION' : 'BEHIND',
     text: `cluster version ${newest} waits for members that do not know it: ${names}; upgrade, start or remove them first`,
   };

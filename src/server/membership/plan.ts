@@ -1,9 +1,10 @@
 /**
- * What the leader makes of a wish about the members, and what it does by itself for those that learn: the next
- * configuration, or what is in the way and what helps. Decides and changes nothing.
+ * Membership planning. Given a request, or on the leader's own initiative for learners, computes
+ * the next cluster configuration, or a rejection with a hint. These functions have no side effects.
  *
- * Invariants: one change moves one member; none leaves fewer voters awake than must agree after it; a replacement
- * never raises that number: the dead voter goes first, then its successor votes.
+ * Invariants: each change affects one member; no change leaves fewer reachable voters than the new
+ * quorum; and a replacement never raises the quorum, because the dead voter is removed before its
+ * successor is promoted.
  */
 
 import type { History } from '../../model/cluster-epoch.js';
@@ -18,21 +19,26 @@ import {
 } from '../../model/membership.js';
 import type { Configuration, ConfiguredMember, MembershipAct } from '../../model/raft-log.js';
 
-/** What the leader knows of the members. */
+/** The leader's view of the members, used as input for planning. */
 export interface Cluster {
   readonly self: MemberId;
   readonly configuration: Configuration;
-  /** It is committed: nothing takes it back. */
+  /** True if `configuration` is committed and can no longer be rolled back. */
   readonly isCommitted: boolean;
   isAwake(id: MemberId): boolean;
-  /** For so long that it is taken for dead. */
+  /** Returns true if the member has been unreachable for long enough to be considered dead. */
   isSilent(id: MemberId): boolean;
   hasCaughtUp(id: MemberId): boolean;
-  /** Where it says that others find it; undefined: it has not been heard. */
+  /**
+   * Returns the peer address that the member advertises, or undefined if it has not reported one.
+   */
   addressOf(id: MemberId): string | undefined;
-  /** Entries that it lacks; undefined: the log does not reach back to it, and it is sent the state. */
+  /**
+   * Returns the number of log entries that the member lacks, or undefined if they are compacted and
+   * it needs a checkpoint.
+   */
   lagOf(id: MemberId): number | undefined;
-  /** Waits under a barred name. */
+  /** Returns the member that is waiting to join under a barred name, if any. */
   newcomer(name: string): ConfiguredMember | undefined;
 }
 
@@ -44,7 +50,7 @@ export type Plan =
 
 const refused = (code: ErrorCode, text: string): Plan => ({ type: 'refused', code, text });
 
-// ---- Operators ----
+// ---- Operator requests ----
 
 export function planAct(cluster: Cluster, action: MemberAction, name: string): Plan {
   const { voters, learners } = cluster.configuration;
@@ -60,7 +66,10 @@ export function planAct(cluster: Cluster, action: MemberAction, name: string): P
   return action === 'transfer-leader' ? planLead(cluster, member) : planPromotion(cluster, member);
 }
 
-/** While a newcomer is to replace the voter of its name. One that has gone would be waited for in vain. */
+/**
+ * Plans an action on a name that a joining member is taking over from a voter. Only removing a dead
+ * joiner is allowed, because the replacement would never finish.
+ */
 function planBesides(cluster: Cluster, action: MemberAction, newcomer: ConfiguredMember): Plan {
   const { id, name } = newcomer;
   if (action !== 'remove' || !cluster.isSilent(id))
@@ -135,7 +144,10 @@ function planPromotion(cluster: Cluster, member: ConfiguredMember): Plan {
 
 const TOO_MANY = 'with more than seven each write waits for too many';
 
-/** How many are to vote. The leader does the rest by itself. */
+/**
+ * Plans a change of the target number of voters. The leader then promotes or demotes members
+ * automatically.
+ */
 export function planVoters(cluster: Cluster, count: number): Plan {
   const { configuration } = cluster;
   if (!VOTER_TARGETS.includes(count))
@@ -163,9 +175,9 @@ const nameAll = (members: readonly ConfiguredMember[]): string =>
 
 const oddFrom = (count: number): number => count + ((count + 1) % 2);
 
-// ---- Newcomers ----
+// ---- Joining members ----
 
-/** Of a newcomer for itself. */
+/** Plans the response to a member's own join request. */
 export function planJoin(cluster: Cluster, member: ConfiguredMember): Plan {
   const { voters, learners, removed = [], barred = [] } = cluster.configuration;
   const { id, name } = member;
@@ -184,7 +196,7 @@ export function planJoin(cluster: Cluster, member: ConfiguredMember): Plan {
   return planLearner(cluster, member);
 }
 
-/** Of a member that serves a history which the cluster has left behind. */
+/** Builds the error for a member whose cluster epoch has been superseded. */
 export function endedError({ generation }: History, by: History): RollcallError {
   return new RollcallError(
     'REMOVED',
@@ -219,14 +231,15 @@ function planLearner(cluster: Cluster, member: ConfiguredMember): Plan {
           'before, wait, and it takes its place; if another runs there, give this one a name of its own',
       );
   }
-  // Its own predecessor, emptied before it had learned enough.
+  // A learner with the same name is this member's predecessor, whose disk was wiped before it
+  // caught up.
   const stale = learners.find((other) => other.name === name);
   if (stale !== undefined) return leaving(cluster, stale, `the former learner ${name} is removed`);
   if (learners.length >= LEARNERS_MAX) return planRoom(cluster);
   return change(cluster, joined(configuration, member), `${name} learns`, ['memberAdd', name]);
 }
 
-/** For one more learner. */
+/** Frees a slot for a new learner by removing a dead one, or rejects the join. */
 function planRoom(cluster: Cluster): Plan {
   const gone = cluster.configuration.learners.find(({ id }) => cluster.isSilent(id));
   if (gone !== undefined)
@@ -250,12 +263,13 @@ function describeLearning(cluster: Cluster, member: ConfiguredMember): Plan {
   return { type: 'nothing', text, isSettled: isSettled && planOwn(cluster) === undefined };
 }
 
-// ---- What the leader does by itself ----
+// ---- Automatic changes by the leader ----
 
 /**
- * The next step: who moved is looked for at its new address; of those that have caught up the dead voter whose name one
- * bears goes, and one votes where that leads to the target. From an odd number it takes two of them: with one more voter
- * alone the cluster would survive no more than before. Who is beyond the target votes no more.
+ * Plans the leader's next automatic change: update the address of a member that moved, demote
+ * voters above the target, remove a dead voter whose replacement has caught up, or promote a
+ * learner toward the target. With an odd number of voters, promotion needs two ready learners,
+ * because one more voter adds no fault tolerance.
  */
 export function planOwn(cluster: Cluster): Plan | undefined {
   for (const step of [planMove, planSurplus, planReady]) {
@@ -265,7 +279,10 @@ export function planOwn(cluster: Cluster): Plan | undefined {
   return undefined;
 }
 
-/** Two may have each other's address by now: one is free once whoever had it says that he is elsewhere. */
+/**
+ * Plans an address update for a member that moved. Members may have swapped addresses, so an
+ * address is free once its previous owner advertises another.
+ */
 function planMove(cluster: Cluster): Plan | undefined {
   const { configuration } = cluster;
   const members = [...configuration.voters, ...configuration.learners];
@@ -284,7 +301,10 @@ function planMove(cluster: Cluster): Plan | undefined {
   return undefined;
 }
 
-/** Those that are silent first, then the latest. */
+/**
+ * Plans to demote a voter above the target: an unreachable one if possible, otherwise the most
+ * recently added.
+ */
 function planSurplus(cluster: Cluster): Plan | undefined {
   const { configuration, self } = cluster;
   const { voters, target = voters.length } = configuration;
@@ -328,11 +348,14 @@ function namesakeOf(
   return configuration.voters.find((voter) => voter.name === name && voter.id !== id);
 }
 
-// ---- Changes ----
+// ---- Configuration changes ----
 
 type Act = readonly [action: MembershipAct['action'], subject: string];
 
-/** Who asked for it is added by whoever knows. */
+/**
+ * Plans a configuration change, or rejects it if too few voters would be reachable for a quorum.
+ * The caller fills in the actor and reason.
+ */
 function change(
   cluster: Cluster,
   wanted: Configuration,
@@ -360,7 +383,7 @@ function addressesOf({ configuration }: Cluster): string {
   return configuration.voters.map(({ peerAddress }) => peerAddress).join(',');
 }
 
-/** It learns, and its name is barred no more. */
+/** Returns the configuration with the member added as a learner and its name no longer barred. */
 function joined(configuration: Configuration, member: ConfiguredMember): Configuration {
   const { learners, barred = [] } = configuration;
   const next = { ...configuration, learners: [...learners, member] };
@@ -376,13 +399,13 @@ function promoted(configuration: Configuration, { id }: ConfiguredMember): Confi
   return { ...configuration, learners, voters: [...configuration.voters, learner] };
 }
 
-/** It goes on as a learner. */
+/** Returns the configuration with the voter turned into a learner. */
 function demoted(configuration: Configuration, voter: ConfiguredMember): Configuration {
   const voters = configuration.voters.filter(({ id }) => id !== voter.id);
   return { ...configuration, voters, learners: [...configuration.learners, voter] };
 }
 
-/** Found elsewhere from now on. */
+/** Returns the configuration with the member's new peer address. */
 function moved(
   configuration: Configuration,
   { id }: ConfiguredMember,
@@ -393,7 +416,9 @@ function moved(
   return { ...configuration, voters: voters.map(move), learners: learners.map(move) };
 }
 
-/** Its id is remembered: it is never a member again. */
+/**
+ * Returns the configuration without the member. Its ID is recorded, so that it can never rejoin.
+ */
 function without(
   configuration: Configuration,
   id: MemberId,

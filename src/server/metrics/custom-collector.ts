@@ -1,6 +1,7 @@
 /**
- * Metrics whose values are kept elsewhere and read when scraped, in Prometheus' shape. The library's own
- * classes want to be told of every change, and its counters can only be added to.
+ * Custom Prometheus collector for metrics whose values are stored elsewhere and read at scrape
+ * time. The library's own classes must be updated on every change, and its counters can only be
+ * incremented.
  */
 import type { Metric, Registry } from 'prom-client';
 
@@ -17,7 +18,10 @@ export interface Readable {
   readonly values: () => Sample[] | Promise<Sample[]>;
 }
 
-/** A registry asks its metrics for nothing but `get`; the type wants one of the library's classes. */
+/**
+ * Registers a metric that is read at scrape time. The registry only calls `get`, so a cast
+ * satisfies the library's class type.
+ */
 export function register(registry: Registry, { name, help, type, values }: Readable): void {
   const metric = {
     name,
@@ -32,8 +36,9 @@ export function register(registry: Registry, { name, help, type, values }: Reada
 const MINUTE_MS = 60_000;
 
 /**
- * The highest of what was measured within the last minute or two. Averages and buckets hide the one request that took
- * seconds. The clock is looked at when somebody reads, so noting costs a comparison; what nobody has read yet stays.
+ * Sliding maximum over the last one to two minutes, which reveals outliers that averages and
+ * buckets hide. The window rotates on read, so recording costs one comparison and a value is kept
+ * until it has been read.
  */
 export class RecentMax {
   #before = 0;
@@ -48,7 +53,10 @@ export class RecentMax {
     if (value > this.#now) this.#now = value;
   }
 
-  /** Several may read, each as often as he likes: nobody takes a value away from the others. */
+  /**
+   * Returns the recent maximum. Reading does not reset it, so any number of scrapers see the same
+   * value.
+   */
   read(nowMs: number): number {
     const highest = Math.max(this.#before, this.#now);
     if (nowMs - this.#sinceMs >= MINUTE_MS) {

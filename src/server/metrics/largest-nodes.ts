@@ -1,4 +1,7 @@
-/** The nodes that hold most, and those with most children: found by a walk over the whole tree, a page at a time. */
+/**
+ * Finds the nodes with the most data and the most children by scanning the whole tree one page at a
+ * time.
+ */
 
 import type { LargeNode } from '../../model/diagnostics.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
@@ -8,7 +11,10 @@ const PAGE = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData: false 
 
 export type LargestNodes = Awaited<ReturnType<typeof findLargest>>;
 
-/** In both lists the largest are first. `pause` resolves when the member has done what was due. */
+/**
+ * Returns the top `count` nodes by size and by child count, largest first. `yieldToEventLoop` lets
+ * the member do other work between pages.
+ */
 export async function findLargest(tree: () => Tree, count: number, pause: () => Promise<unknown>) {
   const byBytes: LargeNode[] = [];
   const byChildren: LargeNode[] = [];
@@ -25,7 +31,7 @@ export async function findLargest(tree: () => Tree, count: number, pause: () => 
   }
 }
 
-/** Puts the item in its place, if it is among the `count` largest; the largest is the first. */
+/** Inserts the item into a list sorted in descending order, if it is among the `count` largest. */
 export function keepLargest<Item>(
   largest: Item[],
   item: Item,
@@ -33,7 +39,7 @@ export function keepLargest<Item>(
   sizeOf: (item: Item) => number,
 ): void {
   const size = sizeOf(item);
-  // Most are smaller than all of them.
+  // Fast path: most items are smaller than every item in the list.
   if (largest.length >= count && sizeOf(largest.at(-1)!) >= size) return;
   const at = largest.findIndex((one) => sizeOf(one) < size);
   largest.splice(at < 0 ? largest.length : at, 0, item);

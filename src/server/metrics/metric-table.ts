@@ -1,7 +1,8 @@
 /**
- * Every metric that is read from the member when scraped: its name without the prefix, what it says, and
- * where it stands in a reading. No label ever holds a path, a session or an address; the number of series
- * is bounded. `docs/reference/metrics.md` lists them, and a test holds the two together.
+ * Definitions of all metrics that are read from the member at scrape time: the name without the
+ * prefix, the help text, and how to get the value from a scrape snapshot. Labels never contain
+ * paths, sessions or addresses, so cardinality is bounded. `docs/reference/metrics.md` lists the
+ * metrics, and a test keeps the two in sync.
  */
 
 import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../model/limits.js';
@@ -13,13 +14,13 @@ interface MetricRow extends Pick<Readable, 'type' | 'help'> {
   readonly values: (reading: Reading) => Sample[];
 }
 
-/** By the names of the metrics, as all tables here. */
+/** Metric definitions, keyed by metric name without the prefix. */
 type Table = Readonly<Record<string, MetricRow>>;
 
 type Read = (reading: Reading) => number | undefined;
 type Plain = Readonly<Record<string, readonly [help: string, read: Read]>>;
 
-/** Services with series of their own; the rest is summed under "(other)". */
+/** Maximum number of services with their own series. The rest are summed under "(other)". */
 const SERVICES_MAX = 100;
 const OTHER = '(other)';
 const ROLES = ['leader', 'follower', 'candidate', 'learner', 'quarantined'];
@@ -290,7 +291,7 @@ function healthSamples(services: Reading['health']): Sample[] {
 
 type Counted = Pick<InstanceCount, 'service' | 'count'>;
 
-/** What is counted beside the number becomes labels. */
+/** Converts counts to samples. Every field other than `count` becomes a label. */
 function samplesOf(counts: readonly Counted[]): Sample[] {
   const sums = new Map<string, { value: number; labels: Record<string, string> }>();
   for (const { count, ...labels } of boundServices(counts)) {
@@ -302,7 +303,10 @@ function samplesOf(counts: readonly Counted[]): Sample[] {
   return [...sums.values()];
 }
 
-/** The first services in order of name keep theirs, so that series do not come and go. */
+/**
+ * Limits label cardinality by renaming excess services to "(other)". The first services by name are
+ * kept, so that series are stable.
+ */
 export function boundServices<Count extends Counted>(counts: readonly Count[]): Count[] {
   const names = [...new Set(counts.map(({ service }) => service))].sort();
   const shown = new Set(names.slice(0, SERVICES_MAX));

@@ -1,6 +1,6 @@
 /**
- * The metrics of a member. What happens is counted where it happens, at the cost of an addition; what the
- * member is (`metric-table.ts`) is read once for each scrape, all of it at the same moment.
+ * Prometheus metrics of a member. Events are counted where they occur, at the cost of an addition.
+ * The member's state (`metric-table.ts`) is read once per scrape, as one snapshot.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { RecentMax, register, type Sample } from './custom-collector.js';
@@ -15,7 +15,7 @@ const FSYNC_SECONDS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 1,
 ];
 const PUSH_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5];
-/** Of the library's: gauges that are called like counters. */
+/** Default metrics of prom-client that are gauges but have counter names. They are removed. */
 const MISNAMED = ['handles', 'requests', 'resources'].map(
   (what) => `${PREFIX}nodejs_active_${what}_total`,
 );
@@ -38,15 +38,15 @@ export function createMetrics(version = 'unknown') {
   return {
     registry,
     ...requests,
-    /** It took longer than SLOW_REQUEST_MS. */
+    /** Records a request that took longer than SLOW_REQUEST_MS. */
     slow: (answer: SlowAnswer): void => slowest.note(answer, Date.now()),
     slowest,
     ...doors,
-    /** Once the member has one. */
+    /** Sets the source of the certificate metrics. Called if the member has a certificate. */
     certificate,
-    /** Where it takes them by itself. */
+    /** Sets the source of the backup metrics. Called if the member takes automatic backups. */
     backups,
-    /** Where the readings come from, once the member runs. */
+    /** Sets the source of scrape snapshots. Called once the member is running. */
     setSource,
     ...events,
   };
@@ -54,7 +54,10 @@ export function createMetrics(version = 'unknown') {
 
 type Source = () => Reading | Promise<Reading>;
 
-/** A scrape asks its metrics in the order of registration, and the first takes the reading for all. */
+/**
+ * Registers the metric table. A scrape collects metrics in registration order, so the first one
+ * takes the snapshot that all share.
+ */
 function registerTable(registry: Registry): (source: Source) => void {
   let source: Source | undefined;
   let taken: ReturnType<Source> | undefined;
@@ -105,7 +108,7 @@ function createEventMetrics(registry: Registry) {
   return {
     inFlight: (delta: number) => inFlight.inc(delta),
     fsync,
-    /** From the apply of a change to its hand-over to a subscriber's connection. */
+    /** Records the time from applying a change to writing it to a subscriber's connection. */
     pushLag,
     sessionExpired: createCounts<ExpiryReason>(registers, {
       name: 'sessions_expired_total',
@@ -113,9 +116,9 @@ function createEventMetrics(registry: Registry) {
       label: 'reason',
       values: ['timeout', 'grace', 'revoked'],
     }),
-    /** Somebody showed a token that is worth nothing. */
+    /** Counts a failed token authentication. */
     loginFailed: () => logins.inc(),
-    /** A question over DNS, and what became of it. */
+    /** Counts a DNS query by its result. */
     asked: createCounts<AskedResult>(registers, {
       name: 'dns_queries_total',
       help: 'Questions over DNS: answered, refused, failed while the member knows no services, or ignored since their asker asks too much.',
@@ -127,14 +130,17 @@ function createEventMetrics(registry: Registry) {
 }
 
 interface Timed {
-  /** Between the prefix and the unit. */
+  /** Metric name without the prefix and the unit suffix. */
   readonly name: string;
   readonly help: string;
   readonly longest: string;
   readonly buckets: number[];
 }
 
-/** A histogram, and beside it the longest of late. */
+/**
+ * Registers a latency histogram and a gauge for its recent maximum. Returns a function that records
+ * a duration.
+ */
 function createTimed(registry: Registry, { name, help, longest, buckets }: Timed) {
   const all = { name: `${PREFIX}${name}_seconds`, help, buckets, registers: [registry] };
   const histogram = new Histogram(all);
@@ -159,7 +165,10 @@ interface Counts<Value extends string> {
   readonly values: readonly Value[];
 }
 
-/** By one label, all of whose values exist from the start, so that a rate has a zero to rise from. */
+/**
+ * Registers a counter with one label. All label values start at 0, so that rate() sees the first
+ * increment.
+ */
 function createCounts<Value extends string>(
   registers: Registry[],
   { name, help, label, values }: Counts<Value>,
@@ -174,18 +183,21 @@ type AskedResult = 'answered' | 'refused' | 'failed' | 'ignored';
 
 interface DoorReading {
   readonly connections: number;
-  /** As its clients count them: one of theirs may be none or several of the member's. */
+  /**
+   * Number of watches as the protocol's clients see them. One such watch may map to zero or several
+   * internal watches.
+   */
   readonly watches: number;
 }
 
-/** What tells its end, once. */
+/** A connection that emits 'close' once. */
 interface Closing {
   once(event: 'close', act: () => void): unknown;
 }
 
 /**
- * What each door has open, by its own count, read when it is scraped. A door that opens again in the next life of the
- * member takes the place of the one before.
+ * Registers per-protocol gauges, read from each protocol adapter at scrape time. After an
+ * in-process restart, the new adapter replaces the previous one.
  */
 function registerDoors(registry: Registry) {
   const doors = new Map<string, () => DoorReading>();
@@ -213,9 +225,9 @@ function registerDoors(registry: Registry) {
   };
   const plainSoFar = new Counter({ ...all, ...labels });
   return {
-    /** A door that counts for itself what is open there. */
+    /** Registers a protocol adapter that reports its own connection and watch counts. */
     door: (name: string, read: () => DoorReading): void => void doors.set(name, read),
-    /** A client came through this door without TLS. */
+    /** Counts a client connection without TLS on the given protocol. */
     plaintext: (door: string, connection: Closing): void => {
       plainSoFar.inc({ protocol: door });
       plain.inc({ protocol: door });
@@ -224,15 +236,18 @@ function registerDoors(registry: Registry) {
   };
 }
 
-/** Of files that are watched. */
+/** The state of the reloadable certificate files. */
 interface CertificateReading {
-  /** `expiresAt`: milliseconds since 1970. */
+  /** The certificate in use. Its expiry time is in milliseconds since the Unix epoch. */
   readonly current: { readonly expiresAt: number };
-  /** Why newer files are not taken. */
+  /** The reason why the latest certificate files were rejected, if they were. */
   readonly problem: string | undefined;
 }
 
-/** Gauges of what there may be later; until then they have no values. Returns what names it. */
+/**
+ * Registers gauges that have no value until their source is set. Returns the function that sets the
+ * source.
+ */
 function registerLater<Of>(
   registry: Registry,
   gauges: Readonly<Record<string, readonly [help: string, read: (of: Of) => number]>>,
@@ -247,7 +262,7 @@ function registerLater<Of>(
   };
 }
 
-/** The certificate by which a member is known. */
+/** Registers the metrics for the member's TLS certificate. */
 function registerCertificate(registry: Registry) {
   return registerLater<CertificateReading>(registry, {
     certificate_expiry_seconds: [
@@ -283,7 +298,10 @@ const SECONDS = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ] as const;
 
-/** Methods and codes are closed sets in our own code; this only keeps a mistake from growing. */
+/**
+ * Cardinality limits. Methods and codes are fixed sets in our own code, so these only guard against
+ * bugs.
+ */
 const METHODS_MAX = 200;
 const CODES_MAX = 64;
 const OTHER = 'other';
@@ -294,7 +312,10 @@ function emptyStats(method: string) {
   return {
     method,
     codes: new Map<string, number>(),
-    /** Requests that took at most SECONDS[i] and more than the bound before; the last: all others. */
+    /**
+     * Non-cumulative counts: element i counts the requests in latency bucket i, and the last
+     * element counts those above all bounds.
+     */
     buckets: new Float64Array(SECONDS.length + 1),
     longest: new RecentMax(performance.now()),
     sum: 0,
@@ -303,8 +324,8 @@ function emptyStats(method: string) {
 }
 
 /**
- * Counts and latencies of requests by method. Requests are the one metric that is counted per
- * operation, so they are kept in plain arrays and turned into Prometheus' shape only when scraped.
+ * Registers request counts and latencies by method. They are updated on every request, so they are
+ * stored in plain arrays and converted to Prometheus samples only at scrape time.
  */
 function registerRequests(registry: Registry) {
   const methods = new Map<string, MethodStats>();
@@ -333,10 +354,10 @@ function registerRequests(registry: Registry) {
     }),
   });
   return {
-    /** A request was answered: `code` is OK or an error's code. */
+    /** Records a completed request. `code` is OK or an error code. */
     request: (method: string, code: string, seconds: number): void =>
       note(methods.get(method) ?? begin(methods, method), code, seconds),
-    /** Requests answered so far, and the longest answer of late. */
+    /** Returns the total number of completed requests and the longest recent latency. */
     totals: () => {
       const all = [...methods.values()];
       const nowMs = performance.now();
@@ -367,7 +388,10 @@ function begin(methods: Map<string, MethodStats>, method: string): MethodStats {
   return stats;
 }
 
-/** Prometheus' buckets are cumulative. */
+/**
+ * Converts a method's latency counts to histogram samples, whose buckets are cumulative in
+ * Prometheus.
+ */
 function latencySamples({ method, buckets, sum, count }: MethodStats): Sample[] {
   const metricName = 'rollcall_request_seconds_bucket';
   let below = 0;

@@ -1,4 +1,4 @@
-/** What a member is at the moment of a scrape, and what it has counted since it began. */
+/** Snapshot of a member's state and cumulative counters, taken once per metrics scrape. */
 
 import { setImmediate as pause } from 'node:timers/promises';
 import { expectedOf } from '../../codec/balancing-fields.js';
@@ -27,14 +27,14 @@ import type { Member } from '../member.js';
 import type { MemberView } from '../service.js';
 
 export interface Reading {
-  /** Of this cluster; `history` below is that of its watches. */
+  /** The cluster epoch that the member serves. */
   readonly serves: History;
   readonly term: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly lastIndex: number;
   readonly role: string;
-  /** At the leader: entries each other member is behind. */
+  /** On the leader: the number of log entries that each other member lags behind. */
   readonly followers: readonly { readonly name: string; readonly lag: number }[];
   readonly confirmationAgeMs: number;
   readonly log: Member['logFigures'] & { readonly firstIndex: number };
@@ -44,31 +44,34 @@ export interface Reading {
   readonly sessions: number;
   readonly nodes: number;
   readonly instances: readonly InstanceCount[];
-  /** Of services where somebody has said how many instances there are to be. */
+  /** Expected and UP instance counts, for services whose settings specify an expected number. */
   readonly expectations: readonly ServiceExpectation[];
   /** Every service of the default namespace, in order of name. */
   readonly health: readonly NamedHealth[];
   readonly departures: readonly DepartureCount[];
   readonly callers: CallerCounts;
-  /** As callers have reported them here. */
+  /** Call statistics that callers have reported to this member. */
   readonly calls: {
-    /** Of the default namespace, those called most. */
+    /** The most called services of the default namespace. */
     readonly services: readonly { readonly service: string; readonly times: CallTimes }[];
-    /** Reports, and those of them that were refused. */
+    /** Number of call reports received, and number of those that were rejected. */
     readonly taken: number;
     readonly refused: number;
   };
-  /** Voters that may fail now before writes stop; -1: writes have stopped. */
+  /** Number of voters that can fail before writes stop, or -1 if writes have stopped. */
   readonly failuresSurvived: number;
-  /** Voters and others that are silent, in quarantine, or have a disk that stalls. */
+  /**
+   * Number of members, including learners, that are unreachable, quarantined or have a stalled
+   * disk.
+   */
   readonly membersMissing: number;
   /** Tokens of all namespaces that expire soon, or have just expired. */
   readonly expiringTokens: number;
   readonly connections: Traffic & Pick<Connections, 'current' | 'limit' | 'opened' | 'refused'>;
-  /** What all share, by name. */
+  /** Usage and limit of each resource that clients share, by resource name. */
   readonly shared: Readonly<Record<string, { readonly used: number; readonly limit: number }>>;
   readonly peers: readonly (Omit<PeerTraffic, 'id'> & { readonly name: string })[];
-  /** undefined while it is not known. */
+  /** Free and total disk space, or undefined while unknown. */
   readonly disk: Member['diskRoom'];
 }
 
@@ -88,7 +91,7 @@ export interface InstanceCount {
   readonly count: number;
 }
 
-/** What a core counts of itself: what is now, and what has happened since it began. */
+/** Reads the current gauges and cumulative counters of the member core. */
 function figuresOf({ clients, entrance, rounds, forwarding, leading, integrity }: Parts) {
   const { connections, reads, watches } = clients;
   const { agreements, mismatches } = integrity.figures;
@@ -108,7 +111,10 @@ function figuresOf({ clients, entrance, rounds, forwarding, leading, integrity }
   };
 }
 
-/** Reads it from where it is known, which costs nothing between scrapes. `peers`: where there is a network. */
+/**
+ * Returns a function that takes a scrape snapshot directly from the member's components, so there
+ * is no cost between scrapes. `peers` supplies traffic statistics if there is a real network.
+ */
 export function createReader(
   member: Member,
   clock: Clock,
@@ -168,7 +174,7 @@ function sharedBy({ core, connections }: Member): Reading['shared'] {
   };
 }
 
-/** Of them Prometheus has series. */
+/** Maximum number of services that get Prometheus series for their calls. */
 const SERVICES_CALLED_MAX = 100;
 
 function callsBy({ totals, figures }: Calls): Reading['calls'] {
@@ -181,25 +187,29 @@ function callsBy({ totals, figures }: Calls): Reading['calls'] {
 }
 
 function failuresSurvived(member: Member): number {
-  // Members that hold different states take no writes either.
+  // A cluster whose member states have diverged accepts no writes either.
   if (!member.core.hasQuorum || member.core.parts.integrity.split !== undefined) return -1;
   const voters = member.members().filter(({ isVoter }) => isVoter);
-  // The leader has just been confirmed by a majority, whoever was heard of here.
+  // Never return less than 0: a quorum has just confirmed the leader, even if this member cannot
+  // reach all of it.
   return Math.max(0, voters.filter(takesPart).length - quorumSize(voters.length));
 }
 
 const takesPart = ({ reachable, status }: MemberView): boolean =>
   reachable && status.role !== 'quarantined' && status.disk === 'ok';
 
-/** Services whose instances are counted though nobody has said how many there are to be; the rest has no series anyway. */
+/**
+ * Maximum number of services without an expected count whose instances are counted. The rest would
+ * get no series anyway.
+ */
 const SERVICES_MAX = 200;
 const PAGE = { limit: INSTANCES_COUNTED_AT_ONCE_MAX, bytesMax: PAGE_BYTES_MAX, withData: true };
 
 type ServiceCounts = Pick<Reading, 'instances' | 'expectations'>;
 
 /**
- * Looked up a page at a time. Between two of them the member goes on, so the counts are those of a moment or two. `pause` resolves when
- * the member has done what was due. Another tree may stand there by then.
+ * Counts instances one page at a time, yielding to the event loop in between, so the result is not
+ * an atomic snapshot. `tree` is a function because the state machine may be replaced meanwhile.
  */
 export async function countInstances(
   tree: () => Tree,
@@ -241,7 +251,10 @@ async function readHealth(
   return all;
 }
 
-/** Pages of a node's children. Between them, after `INSTANCES_COUNTED_AT_ONCE_MAX` nodes, the member goes on with its work. */
+/**
+ * Creates a pager over a node's children that yields to the event loop after every
+ * `INSTANCES_COUNTED_AT_ONCE_MAX` nodes.
+ */
 function childrenOf(tree: () => Tree, pause: () => Promise<unknown>) {
   let looked = 0;
   return async function* (parent: string): AsyncGenerator<readonly TreeNode[]> {

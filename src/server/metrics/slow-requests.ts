@@ -1,4 +1,7 @@
-/** The slowest requests of each minute of the last hour. A quiet minute keeps its own, however bad another was. */
+/**
+ * Slow request log: keeps the slowest requests of each minute of the last hour. Each minute has its
+ * own limit, so a bad minute does not evict the others.
+ */
 
 import { ByteReader } from '../../codec/byte-buffer.js';
 import { decodeBody } from '../../codec/command.js';
@@ -12,7 +15,10 @@ const MINUTE_MS = 60_000;
 const MINUTES = 60;
 
 export interface SlowAnswer extends Omit<SlowRequest, 'time' | 'subject'> {
-  /** As the service was asked, or as the door understood it; undefined: nobody did. */
+  /**
+   * The request as the service or the protocol adapter parsed it. Undefined if it could not be
+   * parsed.
+   */
   readonly request: Request | { readonly type: string } | undefined;
 }
 
@@ -24,17 +30,20 @@ interface Minute {
 export class SlowRequests {
   readonly #minutes = new Fifo<Minute>();
 
-  /** `now`: milliseconds since 1970. */
+  /**
+   * Records a request if it is among the slowest of its minute. `now` is in milliseconds since the
+   * Unix epoch.
+   */
   note(answer: SlowAnswer, now: number): void {
     const { requests } = this.#minuteOf(now);
-    // Every request comes by here, and most go no further.
+    // Fast path: most requests are faster than all that are recorded for this minute.
     if (requests.length >= SLOW_REQUESTS_A_MINUTE && requests.at(-1)!.ms >= answer.ms) return;
     const { request, ...rest } = answer;
     const subject = request === undefined ? '' : subjectOf(request);
     keepLargest(requests, { ...rest, subject, time: now }, SLOW_REQUESTS_A_MINUTE, ({ ms }) => ms);
   }
 
-  /** Those since `from`, the slowest first. */
+  /** Returns the recorded requests since `from`, slowest first. */
   since(from: number): SlowRequest[] {
     const all = [...this.#minutes].flatMap(({ requests }) => requests);
     return all.filter(({ time }) => time >= from).sort((a, b) => b.ms - a.ms);
@@ -59,7 +68,9 @@ function subjectOf(request: object): string {
   return placeOf('query' in request ? (request as ReadRequest).query : request);
 }
 
-/** Whatever names a node, a service or an instance. Of several the first. */
+/**
+ * Returns the node, service or instance that an operation concerns. For a batch, names the first.
+ */
 function placeOf(what: object): string {
   const { path, service, id, operations, queries } = what as Readonly<Record<string, unknown>>;
   if (typeof path === 'string') return path;

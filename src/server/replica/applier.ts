@@ -1,7 +1,8 @@
 /**
- * Committed runs meet the state machine: every entry is decoded once and applied, its events go to the
- * watches, and if it entered the cluster here its outcome goes back to whoever asked. Events of a turn
- * are queued before its answers, so an event precedes every newer read (contract W10).
+ * Applies committed log batches to the state machine. Each entry is decoded once and applied, its
+ * events are published to watches, and its outcome is returned to the client if it was submitted
+ * through this member. Events are queued before responses, so an event precedes every newer read
+ * (contract W10).
  */
 import { decodeCommand, peekEnvelope, versionNeeded } from '../../codec/command.js';
 import { decodeConfiguration } from '../../codec/log-batch.js';
@@ -27,12 +28,17 @@ import type { RecentEvents } from '../events/recent-events.js';
 import type { WatchHub } from '../watches/watch-hub.js';
 import type { OriginQueue } from '../writes/forwarding.js';
 
-/** Of the last entry applied: what a checkpoint needs besides the rows. */
+/**
+ * Term, configuration and timestamp of the last applied entry, which a checkpoint stores along with
+ * the rows.
+ */
 export interface AppliedAt extends Omit<SnapshotMeta, 'index'> {
   readonly time: number;
 }
 
-/** Entries applied between two looks at the clock: well below a millisecond. */
+/**
+ * Number of entries applied between two checks of the clock. They take well under a millisecond.
+ */
 const STEP_ENTRIES = 64;
 
 export interface ApplierPorts {
@@ -46,7 +52,7 @@ export interface ApplierPorts {
   readonly counts: Pick<RollCounts, 'applied' | 'forget'>;
   readonly routing: Pick<RoutingIndex, 'applied' | 'forget'>;
   readonly leading: { eventsApplied(events: ApplyResult['events']): void };
-  /** What a leader had put into the log by itself, whoever it was. */
+  /** Called for commands that a leader proposed on its own, whichever member was the leader. */
   leadersApplied(body: CommandBody, revision: Revision): void;
 }
 
@@ -56,7 +62,7 @@ export class Applier {
   readonly #maxSupportedVersion: number;
   #at: AppliedAt;
   readonly #queue = new Fifo<Run>();
-  /** Entries of the queue's first run that are applied. */
+  /** Number of entries of the first queued batch that have been applied. */
   #done = 0;
 
   constructor(ports: ApplierPorts, at: AppliedAt, maxSupportedVersion: number) {
@@ -65,18 +71,18 @@ export class Applier {
     this.#maxSupportedVersion = maxSupportedVersion;
   }
 
-  /** Where the state stands in the log. */
+  /** The log position and configuration of the applied state. */
   get meta(): SnapshotMeta {
     const { term, configuration } = this.#at;
     return { term, configuration, index: this.#ports.state.tree.revision };
   }
 
-  /** The stamp of the last run applied: time never goes back behind it. */
+  /** Timestamp of the last applied batch. It never decreases. */
   get time(): number {
     return this.#at.time;
   }
 
-  /** Committed runs, in order; applied by `step`. */
+  /** Queues committed log batches, in order, to be applied by `step`. */
   add(runs: readonly Run[]): void {
     for (const run of runs) this.#queue.push(run);
   }
@@ -85,13 +91,14 @@ export class Applier {
     return this.#queue.length > 0;
   }
 
-  /** Applies the next few entries: a small piece of work, so that a long replay can be done in slices. */
+  /** Applies the next few entries, so that a long backlog can be processed in time slices. */
   step(): void {
     const run = this.#queue.peek();
     if (run === undefined) return;
     const isChange = run.kind === 'configuration';
     const configuration = isChange ? read(run) : this.#at.configuration;
-    // The stamp of a leader's no-op may be older than the state: a leader with an empty log does not know that time.
+    // A leader's no-op may have a timestamp older than the state, because a leader with an empty
+    // log does not know that time.
     const time = Math.max(this.#at.time, run.time);
     this.#at = { term: run.term, time, configuration };
     const end = Math.min(run.count, this.#done + STEP_ENTRIES);
@@ -105,7 +112,10 @@ export class Applier {
     this.#queue.shift();
   }
 
-  /** Another state is in force: what was to be applied to the former one is in it, or void. */
+  /**
+   * Called after a checkpoint replaced the state. Queued entries are dropped, because they are
+   * included in it or obsolete.
+   */
   stateReplaced(at: AppliedAt): void {
     this.#settleReplaced();
     this.#at = at;
@@ -117,7 +127,10 @@ export class Applier {
     this.#ports.recent.recall();
   }
 
-  /** The new state holds these changes, but not what came of them. */
+  /**
+   * Fails the pending writes that the new state already includes, because their outcomes are
+   * unknown.
+   */
   #settleReplaced(): void {
     const { changes, reads, state } = this.#ports;
     const applied = state.tree.originNumber(changes.member, changes.boot);
@@ -131,7 +144,10 @@ export class Applier {
     for (const slot of last.values()) reads.failBefore(slot, notApplied('UNAVAILABLE', reason));
   }
 
-  /** Throws NEWER_VERSION before an entry that this build does not know: nothing of it is applied. */
+  /**
+   * Applies a range of commands. Throws NEWER_VERSION, before applying it, at an entry that this
+   * build cannot read.
+   */
   #applyCommands(run: Run, from: number, to: number): void {
     const tree = this.#ports.state.tree;
     const known = this.#maxSupportedVersion;
@@ -174,7 +190,7 @@ export class Applier {
     this.#answer(envelope, result);
   }
 
-  /** It entered the cluster here: whoever asked gets the outcome. */
+  /** Sends the outcome to the client if the command was submitted through this member. */
   #answer(envelope: Envelope, { applied, lack }: ApplyResult): void {
     if (applied === undefined || !this.#isOwn(envelope)) return;
     if (lack !== undefined) this.#ports.gate.note(envelope.identities, lack);
@@ -185,7 +201,7 @@ export class Applier {
     connection.complete(slot, { type: 'outcome', id: slot.id, outcome, revision });
   }
 
-  /** It is the next request that this boot of this member is waiting for. */
+  /** Returns whether the command is the next one that this boot of this member is waiting for. */
   #isOwn({ origin: { member, boot, number } }: Envelope): boolean {
     const { changes } = this.#ports;
     return number === changes.applied + 1 && member === changes.member && boot === changes.boot;

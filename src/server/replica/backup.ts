@@ -1,6 +1,7 @@
 /**
- * Gives out the whole state at one revision, for a backup: the rows of a checkpoint, as members that lag are given them.
- * The first block says whose it is. It holds every change that was acknowledged, by any member, before it was asked for.
+ * Streams a backup: the complete state at one revision, as the rows of a checkpoint, preceded by a
+ * header that identifies the cluster and member. It includes every write that any member
+ * acknowledged before the backup was requested.
  */
 import { decodeCheckpointMeta, encodeBackupHead } from '../../codec/checkpoint.js';
 import type { Time } from '../../lib/environment.js';
@@ -21,11 +22,14 @@ export interface BackupPorts {
   readonly clock: Time;
 }
 
-/** Three seconds: without others to compare with a state is trusted after two. */
+/**
+ * Retries span three seconds, because a state that cannot be compared with any peer is trusted
+ * after two.
+ */
 const VOUCH_ATTEMPTS = 12;
 const VOUCH_PAUSE_MS = 250;
 
-/** Throws RollcallError. */
+/** Yields the blocks of a backup. Throws RollcallError on failure. */
 export async function* backupBlocks(ports: BackupPorts): AsyncGenerator<Uint8Array> {
   const { checkpointer, clock } = ports;
   const reached = confirmed(ports.service).then(async (revision) => {
@@ -40,17 +44,20 @@ export async function* backupBlocks(ports: BackupPorts): AsyncGenerator<Uint8Arr
     for await (const { meta, rows } of await vouchedFor(ports, request)) {
       if (meta !== undefined) yield headOf(ports, meta);
       yield rows;
-      // Nobody is in a hurry for a backup: most of the time is left to clients.
+      // Throttle the backup, so that most of the time is left for client requests.
       await pause(clock, BACKUP_PAUSE_MS);
     }
   } catch (error) {
     if (isRollcallError(error)) throw error;
-    // The state was replaced meanwhile, or the member stops.
+    // The state was replaced during the backup, or the member is shutting down.
     throw new RollcallError('UNAVAILABLE', 'the state here was closed meanwhile', { cause: error });
   }
 }
 
-/** After a start and an election members compare their states first: a moment later this one may be given out. */
+/**
+ * Opens the checkpoint, retrying while it is unavailable. After a start or an election, members
+ * compare their states before serving checkpoints.
+ */
 async function vouchedFor(
   { serve, clock }: BackupPorts,
   request: CheckpointRequest,
@@ -65,7 +72,10 @@ async function vouchedFor(
   }
 }
 
-/** A revision that was committed after this was called, and is applied here. */
+/**
+ * Performs a linearizable read, and returns a locally applied revision that includes every write
+ * committed before the call.
+ */
 function confirmed(service: Pick<Service, 'attach'>): Promise<Revision> {
   let attachment: Attachment;
   return new Promise<Revision>((resolve, reject) => {

@@ -1,8 +1,9 @@
 /**
- * Keeps the replay at a start short: when enough has happened since the last checkpoint, what changed
- * is frozen, encoded in slices between turns, and saved as one atomic batch with its index and digest
- * (build rule R21). Then the log before an earlier checkpoint may go, if enough is left behind it.
- * It also serves the latest checkpoint to a member that has fallen behind the log.
+ * Takes incremental checkpoints, which keep log replay at startup short. When enough has changed,
+ * the dirty rows are frozen, encoded in slices between event-loop iterations, and saved as one
+ * atomic batch with their index and digest (build rule R21). The log is then compacted up to an
+ * earlier checkpoint, if enough log remains after it. It also serves the latest checkpoint to
+ * members that have fallen behind the log.
  */
 
 import { encodeCheckpointMeta, encodeRows } from '../../codec/checkpoint.js';
@@ -27,18 +28,18 @@ export interface CheckpointerOptions {
   readonly log: LogStore;
   readonly clock: Time;
   readonly tuning: Tuning;
-  /** The checkpoint that this start loaded. */
+  /** The checkpoint that was loaded at startup. */
   readonly loaded: SnapshotMeta;
 }
 
-/** What is saved, and whom to tell how far back the log still reaches. */
+/** The components that a checkpoint reads from, and the Raft node to notify of log compaction. */
 interface Saved {
   readonly state: { readonly tree: Tree };
   readonly applier: Pick<Applier, 'meta' | 'time'>;
   readonly raft: Pick<Raft, 'trimmedIndex' | 'trim'>;
 }
 
-/** Rows encoded, and copied into the database, in one piece: a few milliseconds' worth. */
+/** Number of rows encoded and written per slice, which takes a few milliseconds. */
 const SLICE_ROWS = 1_000;
 const CHUNK_BYTES = 256 * 1024;
 
@@ -52,14 +53,14 @@ export class Checkpointer {
   readonly #options: CheckpointerOptions;
   #lastAtMs: number;
   readonly #kept: KeptLog;
-  /** The checkpoint under way. */
+  /** The checkpoint in progress, if any. */
   #taking: Promise<void> | undefined;
   #isSuspended = false;
-  /** Who waits for the state on disk to be of a revision or later. */
+  /** Callers waiting for a checkpoint at or after a given index. */
   #waiting: { readonly index: Index; readonly reached: () => void }[] = [];
-  /** `tookMs`: the latest, from freezing what changed until it was durable; `bytes`: of that one. */
+  /** Checkpoint count, plus the duration (from freezing to durable) and size of the latest one. */
   #figures = { taken: 0, tookMs: 0, bytes: 0 };
-  /** Snapshots being fetched, by index: the log behind the oldest must stay. */
+  /** Snapshots that peers are fetching, by index. The log after the oldest one must be retained. */
   readonly #held = new Map<number, Held>();
 
   constructor(options: CheckpointerOptions) {
@@ -68,22 +69,28 @@ export class Checkpointer {
     this.#kept = new KeptLog(options.log, options.tuning.logKeptBytes, options.loaded);
   }
 
-  /** The state on disk. */
+  /** The latest checkpoint on disk. */
   get latest(): SnapshotMeta {
     return this.#kept.last;
   }
 
-  /** Of those that this process took. `ageMs`: since the latest, or since the start. */
+  /**
+   * Statistics of the checkpoints taken by this process. `ageMs` is the time since the latest one,
+   * or since startup.
+   */
   get figures() {
     return { ...this.#figures, ageMs: this.#options.clock.nowMs() - this.#lastAtMs };
   }
 
-  /** Resolves when the state on disk is at `index`, which was applied, or later; the next checkpoint is taken at once. */
+  /**
+   * Resolves when a checkpoint at or after the applied index `index` is on disk. Triggers a
+   * checkpoint immediately if necessary.
+   */
   reach(index: Index): Promise<void> {
     return new Promise((reached) => this.#waiting.push({ index, reached }));
   }
 
-  /** After every turn: begins a checkpoint when one is due. */
+  /** Starts a checkpoint if one is due. Called after every step of the core. */
   consider(saved: Saved, failed: (error: unknown) => void): void {
     if (this.#waiting.length > 0) this.#tellReached();
     if (this.#taking !== undefined || this.#isSuspended || !this.#isDue(saved)) return;
@@ -95,8 +102,8 @@ export class Checkpointer {
   }
 
   /**
-   * None is under way when it resolves, and none begins before `installed`: what changed in the state that
-   * is being replaced must not be saved over the one that replaces it.
+   * Waits for the checkpoint in progress and blocks new ones until `installed`, so that changes to
+   * the old state cannot overwrite the state that replaces it.
    */
   async suspend(): Promise<void> {
     this.#isSuspended = true;
@@ -104,8 +111,9 @@ export class Checkpointer {
   }
 
   /**
-   * Adds up what it hands on, and tells when that is not what was saved: nobody could be filled from here any
-   * more, and this member's next start would find the same.
+   * Streams a checkpoint to a peer, verifying its digest on the way. On a mismatch it calls
+   * `onCorruption`, because no peer could use the checkpoint and this member could not restart from
+   * it.
    */
   async *serve(
     request: CheckpointRequest,
@@ -135,7 +143,7 @@ export class Checkpointer {
     }
   }
 
-  /** Another state is in force here: counting starts over from it. */
+  /** Resumes checkpointing after a fetched checkpoint has replaced the state. */
   installed(meta: SnapshotMeta): void {
     this.#isSuspended = false;
     this.#kept.restart(meta);
@@ -189,7 +197,7 @@ export class Checkpointer {
     raft.trim(point.index);
   }
 
-  /** Others get a turn between slices. */
+  /** Encodes the dirty rows in slices, yielding to the event loop after each. */
   async *#encode(dirty: DirtyRows, count: (bytes: number) => void): AsyncGenerator<RowSlice> {
     for (let slice = dirty.next(SLICE_ROWS); slice; slice = dirty.next(SLICE_ROWS)) {
       const puts = slice.puts.map(({ key, value }): CheckpointRow => [key, value]);
@@ -240,23 +248,27 @@ function notHeld(): RollcallError {
   return new RollcallError('COMPACTED', 'that checkpoint is not held any more: start over');
 }
 
-/** A checkpoint, and what had been written to the log by then. */
+/** A checkpoint, and the total number of bytes written to the log when it was taken. */
 interface Mark {
   readonly meta: SnapshotMeta;
   readonly writtenBytes: number;
 }
 
-/** Checkpoints that lie closer together, as a share of what is kept, count as one. */
+/**
+ * Checkpoints that are closer together than this fraction of the retained log size are tracked as
+ * one.
+ */
 const MARKS_APART = 1 / 8;
 
 /**
- * How far back the log has to reach: a member that was away is given what it missed, not the whole state, as long as
- * that is little. Counted in bytes written, for time says nothing about how much was missed.
+ * Log retention policy. It retains enough log for a briefly absent member to catch up without
+ * fetching the whole state. Retention is measured in bytes written, because elapsed time does not
+ * indicate how much was missed.
  */
 export class KeptLog {
   readonly #log: Pick<LogStore, 'writtenBytes'>;
   readonly #keptBytes: number;
-  /** Before the last one, oldest first. */
+  /** The checkpoints before the last one, oldest first. */
   #earlier: Mark[] = [];
   #last: Mark;
 
@@ -271,12 +283,14 @@ export class KeptLog {
     return this.#last.meta;
   }
 
-  /** Since then. */
+  /** Bytes written to the log since the last checkpoint. */
   get bytesSinceLast(): number {
     return this.#log.writtenBytes - this.#last.writtenBytes;
   }
 
-  /** `mark`: made when the checkpoint was begun. */
+  /**
+   * Records a completed checkpoint. `position` must have been captured when the checkpoint started.
+   */
   taken(mark: Mark): void {
     const before = this.#earlier.at(-1)?.writtenBytes ?? Number.NEGATIVE_INFINITY;
     const apart = this.#last.writtenBytes - before;
@@ -284,18 +298,23 @@ export class KeptLog {
     this.#last = mark;
   }
 
-  /** Another state is in force: the log begins behind it. */
+  /**
+   * Resets the history after a fetched checkpoint replaced the state. The log now starts after it.
+   */
   restart(meta: SnapshotMeta): void {
     this.#earlier = [];
     this.#last = this.mark(meta);
   }
 
-  /** Where the log is now. */
+  /** Pairs a checkpoint with the log's current write position. */
   mark(meta: SnapshotMeta): Mark {
     return { meta, writtenBytes: this.#log.writtenBytes };
   }
 
-  /** The newest checkpoint, of those before the last and not behind `indexMax`, with enough log after it. */
+  /**
+   * Returns the newest checkpoint up to which the log can be compacted: older than the last one, at
+   * or before `indexMax`, and followed by enough log.
+   */
   takeTrimPoint(indexMax: number): SnapshotMeta | undefined {
     const writtenMax = this.#log.writtenBytes - this.#keptBytes;
     const mayGo = ({ meta, writtenBytes }: Mark) =>

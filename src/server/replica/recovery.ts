@@ -1,8 +1,8 @@
 /**
- * What a member starts with: the state that its disk holds, verified by its digest, and the log behind it.
- * A state or a log that is damaged is never served and never guessed at: it is set aside, the member
- * starts with what is sound (perhaps nothing), in quarantine. One that may have forgotten a vote does not
- * start at all.
+ * Startup recovery: loads the checkpoint, verifies its digest, and opens the log that follows it. A
+ * damaged checkpoint or log is never served or repaired by guessing. It is set aside, and the
+ * member starts in quarantine with whatever is intact, possibly nothing. A member that may have
+ * lost a vote does not start at all.
  */
 
 import { decodeCheckpointMeta, decodeRows } from '../../codec/checkpoint.js';
@@ -41,8 +41,9 @@ const REMEDY =
   'remove this member from the cluster, empty its data directory, and add it as a new one';
 
 /**
- * Rejects with CORRUPT when the disk may have lost a vote: then only a new id is safe; with NEWER_VERSION when a
- * newer build has written there, and leaves everything as it is.
+ * Recovers a member's state and log from disk. Rejects with CORRUPT if a vote may be lost, in which
+ * case only a new member ID is safe. Rejects with NEWER_VERSION, without changing anything, if a
+ * newer build wrote the data.
  */
 export async function recoverMember(parts: RecoveryParts) {
   const opened = await parts.storage.openLog();
@@ -52,12 +53,15 @@ export async function recoverMember(parts: RecoveryParts) {
   const member = typeof loaded === 'string' ? await startOver(parts, loaded) : { opened, loaded };
   const { log, recovered, checkpoints } = member.opened;
   report(parts.logger, recovered);
-  /** Why this member may not vote until its state is refetched. */
+  /** If set, the reason why this member must not vote until it has refetched its state. */
   const quarantine = recovered.damage;
   return { log, recovered, checkpoints, state: member.loaded, quarantine };
 }
 
-/** An entry is enough, committed or not: nobody proposes one before all members know its version. */
+/**
+ * Throws NEWER_VERSION if the data needs a newer build. Even an uncommitted entry counts, because
+ * it is proposed only after all members support its version.
+ */
 export function refuseNewer({ recovered, checkpoint }: OpenedLog, known: number): void {
   const needed = checkpoint?.formatVersion ?? 0;
   if (needed > known) throw newerVersion('the state on this disk', { needed, known });
@@ -102,7 +106,7 @@ async function startOver(
   return { opened, loaded };
 }
 
-/** Or why the state is no good. */
+/** Loads the state from the checkpoint, or returns the reason why it is unusable. */
 async function loadState(opened: OpenedLog, tuning: Tuning): Promise<RecoveredState | string> {
   if (opened.stateDamage !== undefined) return opened.stateDamage;
   try {
@@ -134,12 +138,12 @@ export async function readState(
 }
 
 /**
- * Builds the state from stored rows as they are read, and says by its digest whether they are what was saved: the
- * state machine's side of loading and of installing a checkpoint.
+ * Builds the state machine from checkpoint rows as they are read, and computes the digest for
+ * verification. Used both for loading and for installing a checkpoint.
  */
 export class LoadingTree implements RowDigest {
   readonly #loader: TreeLoader;
-  /** Set by `finish`, unless the rows do not make a state. */
+  /** Set by `finish`, unless the rows do not form a valid state. */
   tree: Tree | undefined;
 
   constructor(revision: Revision, options: HistoryOptions) {
@@ -150,7 +154,10 @@ export class LoadingTree implements RowDigest {
     this.#loader.add(rows.map(([key, value]) => ({ key, value })));
   }
 
-  /** The digest of what was read; empty when it is no state. */
+  /**
+   * Completes the tree and returns its digest, or an empty string if the rows do not form a valid
+   * state.
+   */
   finish(): string {
     this.tree = this.#loader.finish();
     return this.tree?.digest() ?? '';
@@ -171,16 +178,16 @@ export interface Installed {
   readonly tree: Tree;
 }
 
-/** Between two pieces of a transfer. */
+/** Maximum wait between two chunks of a checkpoint transfer. */
 const SILENCE_MS = 3_000;
-/** Times in a row that a transfer may break without another row. */
+/** Maximum number of consecutive retries of a transfer that make no progress. */
 const RESUMES_MAX = 5;
 
 /**
- * Fetches the whole state from another member, when the log no longer reaches back to where this one
- * stands. It goes into a fresh directory, is synced and verified against its digest, and only then does
- * the log restart behind it and the pointer switch: a crash at any moment leaves the old state or the
- * new one, never a mixture.
+ * Installs a checkpoint from another member (Raft's snapshot installation) when this member has
+ * fallen behind the leader's log. The rows are written to a fresh directory, synced and verified
+ * against the digest. Only then is the log reset and the current checkpoint switched, so a crash
+ * leaves either the old state or the new one.
  */
 export class Installer {
   readonly #options: InstallerOptions;
@@ -190,12 +197,15 @@ export class Installer {
     this.#options = options;
   }
 
-  /** Of the state that is being fetched, or was last. 0: none was needed. */
+  /** Bytes received in the current or most recent transfer, or 0 if there was none. */
   get receivedBytes(): number {
     return this.#transfer?.receivedBytes ?? 0;
   }
 
-  /** Rejects with a RollcallError when the fetch failed, with anything else when this disk did. */
+  /**
+   * Fetches and installs a checkpoint. Rejects with a RollcallError if the fetch fails, and with
+   * any other error if the local disk fails.
+   */
   async install(order: InstallOrder): Promise<Installed> {
     const transfer = new Transfer(this.#options);
     this.#transfer = transfer;
@@ -216,12 +226,12 @@ export class Installer {
   }
 }
 
-/** Verified, not yet in force. */
+/** A checkpoint that has been fetched and verified but not activated yet. */
 interface Fetched extends Installed {
   readonly install: Install;
 }
 
-/** One fetch, with its interruptions. */
+/** One checkpoint transfer, which resumes after interruptions. */
 class Transfer {
   receivedBytes = 0;
   readonly #options: InstallerOptions;
@@ -263,12 +273,15 @@ class Transfer {
         await this.#add(next.value);
       }
     } finally {
-      // Not awaited: what stands behind a dead link may never answer.
+      // Do not await this: behind a dead connection it may never settle.
       iterator.return?.().catch(() => {});
     }
   }
 
-  /** A source that fell silent must not hold this member back for ever. */
+  /**
+   * Reads the next chunk with a timeout, so that an unresponsive source cannot block this member
+   * forever.
+   */
   async #next(chunks: AsyncIterator<CheckpointChunk>): Promise<IteratorResult<CheckpointChunk>> {
     const next = await within(this.#options.clock, SILENCE_MS, chunks.next());
     if (next !== undefined) return next;
@@ -294,7 +307,10 @@ class Transfer {
     this.#install = await this.#options.store.beginInstall(meta);
   }
 
-  /** What was stored is read back; the tree is built from that, and its digest must be the announced one. */
+  /**
+   * Reads the stored rows back, builds the tree from them, and checks its digest against the
+   * checkpoint metadata.
+   */
   async #verify(): Promise<Fetched> {
     if (this.#install === undefined || this.#meta === undefined)
       throw new RollcallError('CORRUPT', 'the state came without its head');

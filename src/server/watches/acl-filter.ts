@@ -1,8 +1,8 @@
 /**
- * What of a batch of events a connection may see. Each event is checked against the access list that its
- * node had when it happened and the one it has now (contract W11), and against the lists on the way to it,
- * as a listing would be. Connections with the same identities share what is left, so that a door encodes it
- * once for them too.
+ * Filters watch events by ACL. Each event is checked against its node's ACL both at the time of the
+ * event and now (contract W11), and against the ACLs of its ancestors, as a listing would be.
+ * Connections with the same identities share the filtered batch, so that a protocol adapter encodes
+ * it only once.
  */
 
 import { isInstancePath, placeData } from '../../codec/instance.js';
@@ -18,17 +18,25 @@ import type { Channel, Watch } from './watch.js';
 
 export class Visibility {
   readonly #tree: Tree;
-  /** By place and identities, undefined where nothing is left; as lists stand at a revision. */
+  /**
+   * Filtered batches by watch channel and identities; undefined if no event remains. Valid only for
+   * one revision of the ACLs.
+   */
   #cut = new WeakMap<EventBatch, Map<string, EventBatch | undefined>>();
   #cutAt = 0;
-  /** Lists that nodes had when they last went: the history still tells of what was below them. */
+  /**
+   * The last ACL of each deleted node. Needed because the event history still contains events of
+   * its descendants.
+   */
   readonly #gone = new Recent<string, number>(HISTORY_EVENTS_MAX);
 
   constructor(tree: Tree) {
     this.#tree = tree;
   }
 
-  /** Must see all events, before they are shown to anybody. */
+  /**
+   * Records the ACLs of deleted nodes. Must be called with all events before they are delivered.
+   */
   note(events: readonly TreeEvent[]): void {
     for (const { type, path, aclId } of events) {
       if (type !== 'deleted') continue;
@@ -37,7 +45,7 @@ export class Visibility {
     }
   }
 
-  /** Whether everyone who watches there may see all of it: the common case. */
+  /** Fast path: returns whether every watcher of the channel may see the entire batch. */
   isOpen(batch: EventBatch, channel: Channel): boolean {
     if (!this.#tree.isRestricted) return true;
     return (
@@ -46,7 +54,10 @@ export class Visibility {
     );
   }
 
-  /** The same batch when all of it may be seen, undefined when nothing may. */
+  /**
+   * Returns the events that the watch may see: the same batch object if all are visible, or
+   * undefined if none are.
+   */
   ofBatch(batch: EventBatch, watch: Watch): EventBatch | undefined {
     const { channel, subscriber } = watch;
     if (this.isOpen(batch, channel)) return batch;
@@ -67,7 +78,10 @@ export class Visibility {
     return rights.mode === 'enforce' && mayFollow(rights, subscriber.speaker.identities, channel);
   }
 
-  /** Nobody else has the node: nothing is kept for others. */
+  /**
+   * Filters and redacts a batch for a client that watches its own registration. Not cached, because
+   * the result is specific to its session.
+   */
   #forRegistrant(batch: EventBatch, { subscriber, channel }: Watch): EventBatch | undefined {
     const { identities, session } = subscriber.speaker;
     const events = this.#seenBy(identities, batch, channel);
@@ -85,15 +99,16 @@ export class Visibility {
     return events.length === 0 ? undefined : { revision: batch.revision, events };
   }
 
-  /** By access lists. */
+  /** Returns the events that the ACLs allow these identities to see. */
   #seenBy(identities: readonly string[], { events }: EventBatch, channel: Channel) {
     const isReader = (aclId: number) => this.#tree.allows(aclId, READ, identities, channel.path);
     return events.filter(this.#seen(channel, isReader));
   }
 
   /**
-   * Whether an event is for those whom a list must allow: the node's, and those on the way to it, from the
-   * watched one down, whose names show where it is shown. Each place is looked up once for all events.
+   * Creates a predicate for whether an event is visible. `allows` must accept the node's ACL and
+   * those of its ancestors up to the watched node, because the event reveals their names. Each path
+   * is looked up once for all events.
    */
   #seen(channel: Channel, allows: (aclId: number) => boolean): (event: TreeEvent) => boolean {
     const known = new Map<string, WayPoint>();
@@ -101,10 +116,12 @@ export class Visibility {
     return ({ type, path, aclId, stat: { createRevision } }) => {
       if (!isByName && !allows(aclId)) return false;
       let place: WayPoint | undefined = this.#placeAt(path, channel, known);
-      // A deleted node's last list is in its event; names are shown to whoever may read the parent.
+      // A deleted node's last ACL is in its event, and names are visible to any client that may
+      // read the parent.
       if (isByName || type === 'deleted') place = place?.above;
       for (; place !== undefined; place = place.above) {
-        // Made after the node: the node was below an earlier one at this path, whose list counts.
+        // If this ancestor was created after the node, the node was under an earlier one at the
+        // same path, whose ACL applies.
         const isAnother = place.since > createRevision;
         if (!allows(isAnother ? place.formerly : place.now)) return false;
       }
@@ -130,14 +147,17 @@ export class Visibility {
   }
 }
 
-/** A node on the way to others, or where one was. */
+/**
+ * One node in a chain of ancestors, with the ACLs needed for filtering. The node may have been
+ * deleted.
+ */
 interface WayPoint {
   readonly above: WayPoint | undefined;
-  /** When what stands there was made. */
+  /** Revision at which the current node at this path was created. */
   readonly since: number;
-  /** Its list… */
+  /** ID of the node's current ACL. */
   readonly now: number;
-  /** …and that of what stood there before. */
+  /** ACL ID of the previously deleted node at this path. */
   readonly formerly: number;
 }
 
@@ -160,9 +180,10 @@ const BARE: Omit<NodeStat, 'kind' | 'owner'> = {
 };
 
 /**
- * What `register` shows without `read`: whoever may register follows the one node under his id. He sees his own instance
- * there, and of another's only where it is, as he is told when he asks for an id that is in use. On the way there he may look whether
- * something is there, since ZooKeeper's clients do so before they make it.
+ * The path and scope of a watch. A client with `register` but not `read` may watch the single node
+ * of its instance ID. It sees its own instance in full, and only the address of another client's,
+ * as in an ID_IN_USE error. It may also check whether the parent nodes exist, which ZooKeeper
+ * clients do before creating the node.
  */
 interface Watched {
   readonly path: string;
@@ -171,7 +192,7 @@ interface Watched {
 
 type Rights = Pick<Tree['rights'], 'may'>;
 
-/** Whether he may watch there for that reason alone. */
+/** Returns whether the client may watch this node only because it has the `register` permission. */
 export function mayFollow(
   rights: Rights,
   identities: readonly string[],
@@ -185,7 +206,7 @@ export function mayFollow(
   );
 }
 
-/** Whether roles let him watch there. */
+/** Returns whether the client's roles allow the watch. */
 export function mayWatch(rights: Rights, identities: readonly string[], watched: Watched): boolean {
   return rights.may(identities, 'read', watched.path) || mayFollow(rights, identities, watched);
 }
@@ -204,7 +225,7 @@ function eventFor(session: SessionId, event: TreeEvent): TreeEvent {
   return { type, path, revision, ordinal, cause, aclId, ...hidden, ...placeOnly(stat, data) };
 }
 
-/** Of another's node only that it is there, and whose it is. */
+/** Redacts the stat of a node that the session does not own, leaving only its kind and owner. */
 export function statFor(session: SessionId, stat: NodeStat): NodeStat {
   return isOf(session, stat) ? stat : { ...BARE, kind: stat.kind, owner: stat.owner };
 }

@@ -1,8 +1,9 @@
 /**
- * Who is told of what. Subscribers of the same path and scope share one channel, so each revision
- * makes one batch for all of them, which a door encodes once. A subscriber has no queue of its own:
- * when its connection is full, another watch of it lags, or enough others were told in this piece of work,
- * it notes where it stands and later reads on from the history, together with the connection's other watches.
+ * Delivers tree events to watches. Watches with the same path and scope share a channel, so each
+ * revision produces one batch, which a protocol adapter encodes once. Subscribers have no queues.
+ * If a connection is full, has another lagging watch, or the fan-out limit is reached, the watch
+ * records its position and later catches up from the event history, together with the connection's
+ * other watches.
  */
 
 import { Tally } from '../../admission/fair-share.js';
@@ -30,16 +31,16 @@ import {
 
 export class WatchHub {
   readonly #channels = new Routes<Channel>();
-  /** Watches of a service's instances, or of what is below. */
+  /** Number of watches on each service's instances or subtree. */
   readonly #ofService = new Tally();
-  /** Watches of a subtree that holds all services of a namespace, by its path. */
+  /** Number of subtree watches that cover all services of a namespace, by watched path. */
   readonly #ofAllServices = new Tally();
   readonly #toldAtOnceMax: number;
   #visibility: Visibility;
   #catchUp: CatchUp;
   #count = 0;
   readonly #held = new Tally();
-  /** Marked snapshots begun since the start: readers too slow, or history gone. */
+  /** Number of resyncs since startup, caused by slow clients or compacted history. */
   resyncs = 0;
   #hasPublished = false;
 
@@ -57,20 +58,20 @@ export class WatchHub {
     return this.#held.of(holder);
   }
 
-  /** Whether anything went to a subscriber since the last call. */
+  /** Returns whether any event was published to a subscriber since the last call. */
   takePublished(): boolean {
     const had = this.#hasPublished;
     this.#hasPublished = false;
     return had;
   }
 
-  /** Watches here that see instances of the service come and go. */
+  /** Returns the number of watches on this member that see the service's instances. */
   subscribersOf(service: string): number {
     const wide = placesAbove(service).reduce((sum, path) => sum + this.#ofAllServices.of(path), 0);
     return wide + this.#ofService.of(service);
   }
 
-  /** Who watches the service here, each once. */
+  /** Returns the distinct subscribers on this member that watch the service. */
   watchersOf(service: string): ReadonlySet<Subscriber> {
     const path = servicePath(service);
     const own = (['children', 'names', 'subtree'] as const).map((scope) => [scope, path] as const);
@@ -82,7 +83,10 @@ export class WatchHub {
     return found;
   }
 
-  /** Begins a watch at what the member has applied; the reader's first deliveries are pushed at once. */
+  /**
+   * Starts a watch at the applied revision. The first page of a snapshot is pushed immediately if
+   * possible.
+   */
   start(subscriber: Subscriber, request: WatchStart): void {
     this.stop(subscriber, request.watch);
     const channel = this.#channel(request);
@@ -112,7 +116,7 @@ export class WatchHub {
     for (const id of [...subscriber.watches.keys()]) this.stop(subscriber, id);
   }
 
-  /** All events of one revision, in order. */
+  /** Publishes all events of one revision, in order. */
   publish(events: readonly TreeEvent[]): void {
     this.#visibility.note(events);
     if (this.#channels.size === 0 || events.length === 0) return;
@@ -127,14 +131,16 @@ export class WatchHub {
     }
   }
 
-  /** The connection takes: its lagging watches read on, a page for all. */
+  /**
+   * Sends the next page to a subscriber's lagging watches. Called when its connection has capacity.
+   */
   catchUp(subscriber: Subscriber): void {
     this.#catchUp.goOn(subscriber);
   }
 
   /**
-   * The state was replaced by a snapshot, and history with it: every watch lags, and is shown the new state
-   * when its connection catches up.
+   * Switches to a new tree after a checkpoint replaced the state and its event history. Every watch
+   * is marked as lagging and resyncs when its connection catches up.
    */
   replaceTree(tree: Tree): void {
     this.#visibility = new Visibility(tree);
@@ -167,8 +173,8 @@ export class WatchHub {
   }
 
   /**
-   * One batch for all: only those who may not see all of it get another. Tells no more watches than there is
-   * room for, and answers what is left of it.
+   * Delivers one shared batch to a channel's watches; only those with restricted access get a
+   * filtered copy. Notifies at most `budget` watches and returns the remaining budget.
    */
   #deliver(channel: Channel, batch: EventBatch, room: number): number {
     const isOpen = this.#visibility.isOpen(batch, channel);
@@ -176,7 +182,8 @@ export class WatchHub {
     for (const watch of channel.watches) {
       if (watch.position !== undefined) continue;
       const { subscriber } = watch;
-      // A connection is told in the order of revisions (contract W10): its other watches come first.
+      // A connection must receive events in revision order (contract W10), so its lagging watches
+      // come first.
       const isBehind = subscriber.isBlocked || subscriber.laggingCount > 0;
       if (isBehind || left === 0) {
         lag(watch, asRevision(batch.revision - 1));
@@ -186,7 +193,7 @@ export class WatchHub {
       left--;
       const shown = isOpen ? batch : this.#visibility.ofBatch(batch, watch);
       if (shown === undefined) continue;
-      // Answers that are ready are older than this event, and leave before it.
+      // Responses that are ready are older than this event, so send them first.
       subscriber.release();
       subscriber.push({ type: 'events', watch: watch.id, batch: shown });
     }
@@ -194,7 +201,7 @@ export class WatchHub {
   }
 }
 
-/** From where all services of its namespace are seen. */
+/** Returns the paths whose subtree contains all services of this service's namespace. */
 function placesAbove(service: string): readonly string[] {
   const services = parentPath(servicePath(service))!;
   return [services, parentPath(services)!];
@@ -204,33 +211,37 @@ function isOfAllServices({ path, scope }: Told): boolean {
   return scope === 'subtree' && (isServicesRoot(path) || parentPath(path) === undefined);
 }
 
-/** The service whose instances the watch sees, when it is one. */
+/**
+ * Returns the service whose instances a watch covers, or undefined if it is not a watch of one
+ * service.
+ */
 export function serviceSeen({ path, scope }: Told): string | undefined {
-  // Each registration watches its own node: that is nobody who looks at the service.
+  // Exclude single-node watches: a registration that watches its own node is not a subscriber of
+  // the service.
   const isOfService = scope !== 'node' && isServicesRoot(parentPath(path));
   return isOfService ? fullName(rootAbove(path), nameOf(path)) : undefined;
 }
 
-/** Batches of history looked at in one piece of work: a few milliseconds' worth. */
+/** Number of history batches scanned per page, which takes a few milliseconds. */
 const BATCHES_PER_PAGE = 1024;
-/** What an event or a node takes besides its path and data, about. */
+/** Approximate size of an event or node, excluding its path and data. */
 const ITEM_BYTES = 128;
 
 type Identities = readonly string[];
 
 interface Page {
   readonly nodes: readonly TreeNode[];
-  /** Where the next one begins; undefined: this was the last. */
+  /** Cursor for the next page, or undefined if this is the last one. */
   readonly next: string | undefined;
 }
 
 const NOTHING: Page = { nodes: [], next: undefined };
 
 /**
- * A connection's lagging watches read on, all together: events from the history in one order of revisions
- * for all of them, then pages of the snapshots that are still to be shown. Whose place in the history is
- * gone is shown a marked snapshot (contract W7: never a silent drop). Nothing is pushed past what a full
- * connection may hold: a slow reader costs its position, not a queue.
+ * Catches up a connection's lagging watches together: first events from the history, in revision
+ * order across all watches, then pending snapshot pages. A watch whose position was compacted gets
+ * a resync snapshot (contract W7: events are never dropped silently). It respects backpressure, so
+ * a slow client costs only a position, not a queue.
  */
 class CatchUp {
   readonly #tree: Tree;
@@ -243,7 +254,10 @@ class CatchUp {
     this.#resynced = resynced;
   }
 
-  /** At once when nothing is in the way, else when the connection catches up. */
+  /**
+   * Starts a snapshot for a watch. The first page is sent immediately if possible, otherwise during
+   * catch-up.
+   */
   beginSnapshot(watch: Watch, why: 'snapshot' | 'foreign'): void {
     const isForeign = why === 'foreign';
     watch.scan = { cursor: undefined, resync: isForeign, isForeign, restarted: false };
@@ -259,7 +273,7 @@ class CatchUp {
     );
     for (const watch of lagging)
       if (watch.position! < this.#tree.compactRevision) this.#resync(watch);
-    // A scan that has shown nothing yet has missed nothing either.
+    // A snapshot that has sent no page yet has no events to replay.
     const reading = lagging.filter(({ scan }) => scan === undefined || scan.cursor !== undefined);
     if (reading.length > 0) this.#read(subscriber, reading);
     const { revision } = this.#tree;
@@ -270,7 +284,10 @@ class CatchUp {
     }
   }
 
-  /** It starts over with a snapshot, marked unless it has not seen a whole one yet. */
+  /**
+   * Restarts a watch with a snapshot, which is flagged as a resync unless the watch was still in
+   * its initial snapshot.
+   */
   #resync(watch: Watch): void {
     const { scan } = watch;
     const isUnshown = scan !== undefined && scan.cursor === undefined;
@@ -285,14 +302,17 @@ class CatchUp {
     };
   }
 
-  /** The next piece of history for all of them, from where the one furthest behind stands. */
+  /**
+   * Replays the next page of event history for the watches, starting at the lowest position among
+   * them.
+   */
   #read(subscriber: Subscriber, reading: readonly Watch[]): void {
     const after = Math.min(...reading.map(({ position }) => position!)) as Revision;
     if (after === this.#tree.revision) return;
     const page = this.#tree.since(after, () => true, BATCHES_PER_PAGE);
     assert(page !== 'compacted', 'whoever stands before the history starts over');
     const groups = groupByChannel(reading);
-    // Answers may leave between events only while no watch is being shown a snapshot.
+    // Responses may be interleaved with events only while no watch is receiving a snapshot.
     const isInOrder =
       reading.length === subscriber.laggingCount && reading.every(({ scan }) => scan === undefined);
     let { through } = page;
@@ -332,8 +352,8 @@ class CatchUp {
   }
 
   /**
-   * A page of a snapshot. Between pages come the changes to what is up to the cursor; what changes ahead of
-   * it is found when the scan gets there.
+   * Sends one page of a snapshot. Between pages, events are sent for the nodes up to the cursor;
+   * changes beyond it are picked up when the scan gets there.
    */
   #showPage(watch: Watch): void {
     const { subscriber, id, channel } = watch;
@@ -346,7 +366,7 @@ class CatchUp {
     watch.scan = complete ? undefined : { cursor: next, resync, isForeign, restarted: false };
     if (complete) return caughtUp(watch);
     lag(watch, revision);
-    // To the end of the line: other watches are shown their next page first.
+    // Move the watch to the end of the map, so that snapshot pages are sent round-robin.
     subscriber.watches.delete(id);
     subscriber.watches.set(id, watch);
   }
@@ -373,7 +393,7 @@ function bytesOf(items: readonly { readonly path: string; readonly data: Uint8Ar
   return bytes;
 }
 
-/** What a scan has passed already. */
+/** Returns the events for paths that the snapshot scan has already passed. */
 function cutBehind(batch: EventBatch, cursor: string): EventBatch | undefined {
   const events = batch.events.filter(({ path }) => comparePaths(path, cursor) <= 0);
   if (events.length === batch.events.length) return batch;
@@ -381,8 +401,8 @@ function cutBehind(batch: EventBatch, cursor: string): EventBatch | undefined {
 }
 
 /**
- * A page of what the reader may see. Few children come in the order of joining; a scan of many goes by
- * name, which costs the same each time.
+ * Reads one snapshot page of the nodes that the client may see. A small set of children is returned
+ * in creation order; a large one is paged by name, which has a constant cost per page.
  */
 function readPage(
   tree: Tree,
@@ -414,7 +434,10 @@ function readPage(
   return visible(tree, readers, tree.children(path, { ...limits, after: name }));
 }
 
-/** Lists show the names of children whose data they hide; a watch of more than names tells nothing of them. */
+/**
+ * Drops the nodes that the client may not read. A listing reveals their names, but a watch that
+ * includes data must not report them.
+ */
 function visible(
   tree: Tree,
   identities: Identities | undefined,
@@ -433,12 +456,12 @@ function channelKey(scope: WatchScope, path: string): string {
 const SLASH = 0x2f;
 
 /**
- * Finds the channels that an event concerns, by name. Of the many ancestors that a path may have, only those are
- * looked up that are as long as the top of some watched subtree.
+ * Finds the watch channels that an event matches, by path lookup. To avoid checking every ancestor,
+ * it looks up only the prefixes whose length equals that of some watched subtree root.
  */
 class Routes<T extends Told> {
   readonly #byKey = new Map<string, T>();
-  /** How many watched subtrees have a top whose path is so long. */
+  /** Number of watched subtrees per root path length. */
   readonly #tops = new Map<number, number>();
 
   get size(): number {
@@ -462,7 +485,10 @@ class Routes<T extends Told> {
     if (this.#byKey.delete(told.key)) this.#countTop(told, -1);
   }
 
-  /** Adds the event to what is pending of those that it concerns; lists who had nothing before. */
+  /**
+   * Adds the event to the pending events of each matching channel. Channels that had none are
+   * appended to `touched`.
+   */
   route(event: TreeEvent, touched: T[]): void {
     const { path } = event;
     const parent = parentPath(path);
@@ -488,7 +514,10 @@ class Routes<T extends Told> {
   }
 }
 
-/** Whether so many leading characters are the path itself or one of its ancestors. */
+/**
+ * Returns whether the first `length` characters of the path are the path itself or one of its
+ * ancestors.
+ */
 function isTop(path: string, length: number): boolean {
   if (length >= path.length) return length === path.length;
   return length === 1 || path.charCodeAt(length) === SLASH;

@@ -1,86 +1,99 @@
 /**
- * Watches, whom they tell and what they are about. A watch is live (told of every event as it happens) or lags behind
- * a position. Invariant: `laggingCount` of a subscriber is the number of its watches that have a position.
+ * Types for watches, their channels and their subscribers. A watch is either live (it receives each
+ * event as it is applied) or lagging at a position in the event history. Invariant: a subscriber's
+ * `laggingCount` equals the number of its watches that have a position.
  */
 import type { TreeEvent } from '../../model/event.js';
 import { asRevision, type Revision, type SessionId } from '../../model/ids.js';
 import type { Delivery, ReadRequest, WatchScope, WatchStart } from '../service.js';
 
-/** What watches need of the connection that they belong to. */
+/** The interface that watches need from their client connection. */
 export interface Subscriber {
   readonly speaker: {
     readonly identities: readonly string[];
-    /** The same for all that may see the same. */
+    /** Cache key that is equal for all subscribers with the same permissions. */
     readonly identityKey: string;
-    /** To whom what he has is counted. */
+    /** The quota key against which this client's watches are counted. */
     readonly holder: string;
     readonly session: SessionId;
   };
-  /** By the names that the client gave them; the next to be shown a page comes first. */
+  /**
+   * The watches by client-chosen ID, ordered so that the next to receive a snapshot page comes
+   * first.
+   */
   readonly watches: Map<number, Watch>;
-  /** Of these, how many see instances come and go. Kept by the watch hub. */
+  /** Number of those watches that cover service instances. Maintained by the watch hub. */
   rollWatchCount: number;
-  /** See `AttachOptions`. */
+  /** True for the member's own watches, which do not count as subscribers. See `AttachOptions`. */
   readonly isInternal?: boolean;
-  /** Takes nothing now. */
+  /** True while the connection is under backpressure and accepts no deliveries. */
   readonly isBlocked: boolean;
   readonly laggingCount: number;
-  /** Takes more pages in this turn. */
+  /** True if the connection accepts more pages in this event-loop iteration. */
   readonly hasRoom: boolean;
   watchLags(): void;
   watchCaughtUp(): void;
-  /** There is something for it in the history, in the next turns. */
+  /** Schedules a catch-up from the event history in the next event-loop iterations. */
   readOn(): void;
   push(delivery: Delivery): void;
   pushPage(page: Delivery, bytes: number): void;
-  /** Lets go the answers that wait before what comes next, all or those older than a revision. */
+  /**
+   * Moves completed responses to the outbox, so that they precede the next delivery. `releaseOlder`
+   * moves only those older than a revision.
+   */
   release(): void;
   releaseOlder(revision: Revision): void;
-  /** Its next request is a watch that must begin before anything of this revision is told. */
+  /**
+   * Returns whether the next request is a watch that must start before any event of this revision
+   * is delivered.
+   */
   beginsBefore(revision: Revision): boolean;
 }
 
-/** Somebody who is told of what happens to a node, to its children, or in its subtree. */
+/** A recipient of the events for a node, its children or its subtree. */
 export interface Told {
   readonly key: string;
   readonly path: string;
   readonly scope: WatchScope;
-  /** Events of the revision being told. */
+  /** The events collected for the revision that is being delivered. */
   pending: TreeEvent[];
 }
 
-/** Watches of the same path and scope. */
+/** The group of all watches with the same path and scope. */
 export interface Channel extends Told {
   readonly watches: Set<Watch>;
 }
 
 export interface Watch {
   readonly subscriber: Subscriber;
-  /** Its name on the connection. */
+  /** The watch ID, unique on its connection. */
   readonly id: number;
   readonly channel: Channel;
-  /** To whom it is counted: who began it. */
+  /** Quota key of the client at the time it started the watch. */
   readonly holder: string;
-  /** Set while it lags: everything up to here has been delivered. */
+  /** Set while the watch lags: all events up to this revision have been delivered. */
   position: Revision | undefined;
-  /** Set while it is shown a snapshot, page by page: of what is up to `cursor` it knows all. */
+  /**
+   * Set while the watch receives a snapshot page by page. The client is up to date for all paths up
+   * to the cursor.
+   */
   scan: Scan | undefined;
 }
 
 export interface Scan {
-  /** undefined: nothing of it was shown yet. */
+  /** Path of the last node scanned, or undefined if no page has been sent yet. */
   readonly cursor: string | undefined;
   readonly resync: boolean;
-  /** Marked because the reader came from another history. */
+  /** True if this is a resync because the client's revision is from another cluster epoch. */
   readonly isForeign: boolean;
-  /** Pages of an earlier scan were shown, and are void. */
+  /** True if pages of an earlier scan were sent and must be discarded. */
   readonly restarted: boolean;
 }
 
-/** Before everything that any history holds. */
+/** A position before any retained event, which forces a resync. */
 export const NEVER = asRevision(0);
 
-/** From here on it reads from the history, behind `position`. */
+/** Marks a watch as lagging, so that it continues from the event history after `position`. */
 export function lag(watch: Watch, position: Revision): void {
   if (watch.position === undefined) watch.subscriber.watchLags();
   watch.position = position;
@@ -91,7 +104,10 @@ export function caughtUp(watch: Watch): void {
   watch.position = undefined;
 }
 
-/** A watch that goes on from an earlier revision need not wait until others have caught up: all read on together. */
+/**
+ * Returns whether a request resumes a watch from a revision. Such a watch need not wait for other
+ * lagging watches, because they all catch up together.
+ */
 export function isResumed(
   work: ReadRequest | WatchStart,
 ): work is WatchStart & { readonly start: Revision } {

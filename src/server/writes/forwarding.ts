@@ -1,7 +1,8 @@
 /**
- * Takes what came in here to the leader: into the own log, or over the peer stream, in order. After
- * any doubt (another leader, a new link, no progress) everything not applied is sent again, which is
- * harmless because the state machine takes each request number exactly once.
+ * Write forwarding: sends the writes that this member received to the leader in order, into the
+ * local log or over the peer stream. After a leader change, a reconnect or a stall, all unapplied
+ * writes are resent. That is safe because the state machine applies each request number exactly
+ * once.
  */
 
 import { Lanes, mayHaveMore, Tally } from '../../admission/fair-share.js';
@@ -40,7 +41,7 @@ export class Forwarding {
   readonly #tuning: Tuning;
   #appliedAtProgress = 0;
   #progressAtMs = 0;
-  /** Changes sent to a leader elsewhere, those sent again included. */
+  /** Number of writes sent to a remote leader, including resends. */
   forwarded = 0;
 
   constructor(ports: ForwardingPorts, tuning: Tuning) {
@@ -48,7 +49,10 @@ export class Forwarding {
     this.#tuning = tuning;
   }
 
-  /** End of the turn: hands over what the window allows. */
+  /**
+   * Sends as many unsent writes as the flow control window allows. Called at the end of each
+   * event-loop iteration.
+   */
   dispatch(): void {
     const { raft, changes, outgoing } = this.#ports;
     const { leader } = raft;
@@ -60,7 +64,10 @@ export class Forwarding {
     }
   }
 
-  /** The leader misses something, or takes nothing for now. */
+  /**
+   * Handles the leader's reply, which means that it is missing writes or is not accepting any right
+   * now.
+   */
   replied(from: MemberId, reply: ForwardReply): void {
     const { raft, changes } = this.#ports;
     if (from !== raft.leader || reply.boot !== changes.boot) return;
@@ -68,7 +75,10 @@ export class Forwarding {
     else this.#progressAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Once per tick: without progress for a while, sends again. */
+  /**
+   * Called on every tick. Resends all unapplied writes if none has been applied for
+   * `forwardRetryMs`.
+   */
   tick(nowMs: number): void {
     const { changes } = this.#ports;
     if (changes.count === 0 || changes.applied !== this.#appliedAtProgress) {
@@ -89,11 +99,11 @@ export interface NumberedBatch {
 type Sender = Omit<Envelope, 'origin'>;
 
 /**
- * The changes that entered the cluster at this member, in the order of their request numbers, until
- * this member applies them. Numbers rise by one within a boot and the state machine accepts exactly
- * the next one, so sending again after a leader change, a lost frame or a doubt is always safe.
+ * The writes that entered the cluster at this member, ordered by request number, until this member
+ * applies them. Numbers increase by one within a boot and the state machine accepts only the next
+ * one, so resending after a leader change, a lost frame or a stall is always safe.
  *
- * Invariant: applied ≤ sent ≤ sealed ≤ last number given.
+ * Invariant: applied ≤ sent ≤ sealed ≤ last assigned number.
  */
 export class OriginQueue {
   readonly member: MemberId;
@@ -106,17 +116,17 @@ export class OriginQueue {
   #sent = 0;
   #last = 0;
   #bytes = 0;
-  /** When the next deadline may be over. */
+  /** The earliest time at which a queued write can reach its deadline. */
   #dueMs = Number.POSITIVE_INFINITY;
 
-  /** `version`: the cluster's, which everything is written under. */
+  /** `version` returns the current cluster version, with which all writes are encoded. */
   constructor(member: MemberId, boot: number, version: () => number) {
     this.member = member;
     this.boot = boot;
     this.#version = version;
   }
 
-  /** Accepted and not applied. */
+  /** Number of writes that are accepted but not yet applied. */
   get count(): number {
     return this.#slots.length;
   }
@@ -133,7 +143,7 @@ export class OriginQueue {
     return this.#last;
   }
 
-  /** Whose request is applied next. */
+  /** The slot of the request that will be applied next. */
   get next(): Slot | undefined {
     return this.#slots.peek();
   }
@@ -151,13 +161,17 @@ export class OriginQueue {
     this.#builder.endEntry();
     this.#slots.push(slot);
     if (slot.deadlineMs < this.#dueMs) this.#dueMs = slot.deadlineMs;
-    // A batch travels as one message, and a longer one than a peer takes would never arrive.
+    // A batch is sent as one message, so it must not exceed the size that a peer accepts.
     if (this.#builder.bytes >= RAFT_APPEND_BYTES_MAX) this.#seal();
   }
 
-  /** What may be sent now, within `windowBytes` of sent and not applied; marked as sent. */
+  /**
+   * Returns the batches that can be sent now and marks them as sent. At most `windowBytes` may be
+   * sent but unapplied.
+   */
   takeUnsent(windowBytes: number): NumberedBatch[] {
-    // What finds no room goes with all that follows it until there is some: in a batch for each turn, each would take a round of its own.
+    // While the window is full, keep adding to the open batch. Sealing one per event-loop iteration
+    // would cost a replication round for each.
     if (this.#bytes < windowBytes) this.#seal();
     const taken: NumberedBatch[] = [];
     let inFlight = 0;
@@ -174,12 +188,12 @@ export class OriginQueue {
     return taken;
   }
 
-  /** The leader wants `next` (or, without it, everything not applied) sent again. */
+  /** Schedules a resend from request number `next`, or of all unapplied writes if it is omitted. */
   rewind(next = 0): void {
     this.#sent = Math.max(this.#applied, Math.min(this.#sent, next - 1));
   }
 
-  /** The entry with this number was applied: whose it was. */
+  /** Records that the entry with this request number was applied, and returns its slot. */
   settle(number: number): Slot {
     assert(number === this.#applied + 1, 'own requests are applied in order');
     const slot = this.#slots.shift();
@@ -190,7 +204,10 @@ export class OriginQueue {
     return slot;
   }
 
-  /** Those without an outcome whose deadline is over. Costs nothing while none has come. */
+  /**
+   * Returns the unfinished requests whose deadline has passed. Does no scan until the earliest
+   * deadline is due.
+   */
   takeOverdue(nowMs: number): Slot[] {
     if (nowMs < this.#dueMs) return [];
     const overdue: Slot[] = [];
@@ -221,29 +238,32 @@ export class OriginQueue {
 interface Progress {
   readonly boot: number;
   readonly next: number;
-  /** `next` was turned away and will be sent again: what follows it needs no answer. */
+  /** Whether `next` was rejected and will be resent, so that later forwards need no reply. */
   readonly isTurnedAway: boolean;
 }
 
-/** What one member sent too early, in the order of its numbers. */
+/** Forwards that one member sent before this leader was ready, in request number order. */
 interface Early {
   readonly forwards: Forward[];
   bytes: number;
 }
 
 interface AcceptorHost {
-  /** The last number applied of that member's boot; 0 when it is newer than any seen. */
+  /**
+   * Returns the last applied request number of a member's boot, or 0 if that boot is newer than any
+   * seen.
+   */
   appliedNumber(member: MemberId, boot: number): number;
-  /** False: the log takes nothing now. */
+  /** Appends a batch to the Raft log. Returns false if the log cannot accept it right now. */
   propose(batch: EntryBatch): boolean;
 }
 
 /**
- * The leader's side of forwarding: takes each member's commands in the order of their numbers, once,
- * and never drops one out of a sequence. What arrives before the leader is ready waits here, each number
- * once however often it is sent, and within a bound.
+ * The leader's side of write forwarding: proposes each member's commands in request number order,
+ * exactly once and without gaps. Forwards that arrive before the leader is ready are buffered,
+ * deduplicated and up to a size limit.
  *
- * Invariant: of every origin, the numbers below `next` are applied or in this leader's log.
+ * Invariant: for every origin, all numbers below `next` are applied or in this leader's log.
  */
 export class Acceptor {
   readonly #host: AcceptorHost;
@@ -255,7 +275,11 @@ export class Acceptor {
     this.#host = host;
   }
 
-  /** This member leads and has applied its first own entry: counting starts from the state. */
+  /**
+   * Starts accepting, once this member is leader and has applied the first entry of its term, so
+   * that the applied state gives the next expected numbers. Returns the replies to the buffered
+   * forwards.
+   */
   open(): readonly (readonly [MemberId, ForwardReply])[] {
     this.#progress = new Map();
     this.#isOpen = true;
@@ -276,7 +300,10 @@ export class Acceptor {
     this.#early = new Map();
   }
 
-  /** A member that sends again repeats everything after that number, so what was kept of it is dropped. */
+  /**
+   * Buffers an early forward. A resend repeats everything from its first number on, so buffered
+   * forwards from that number are dropped.
+   */
   #keep(from: MemberId, forward: Forward): void {
     const { boot, first, batch } = forward;
     const early = this.#early.get(from) ?? { forwards: [], bytes: 0 };
@@ -293,7 +320,9 @@ export class Acceptor {
     early.bytes += batch.bytes.length;
   }
 
-  /** An answer only when the sender has to do something. */
+  /**
+   * Proposes the new part of a forward. Returns a reply only if the sender has to resend or wait.
+   */
   accept(from: MemberId, forward: Forward): ForwardReply | undefined {
     if (!this.#isOpen) {
       this.#keep(from, forward);
@@ -313,7 +342,7 @@ export class Acceptor {
     return isTaken ? undefined : { type: 'forwardReply', boot, next, accepting: false };
   }
 
-  /** Undefined for a boot that is over. */
+  /** Returns the progress of a member's boot, or undefined if a newer boot has superseded it. */
   #progressOf(from: MemberId, boot: number): Progress | undefined {
     const known = this.#progress.get(from);
     if (known !== undefined && known.boot > boot) return undefined;
@@ -322,7 +351,10 @@ export class Acceptor {
   }
 }
 
-/** Without its first `skip` entries; 0 ≤ skip < count. */
+/**
+ * Returns the batch without its first `skip` entries, sharing the same bytes. Requires 0 ≤ skip <
+ * count.
+ */
 export function dropFirst(batch: EntryBatch, skip: number): EntryBatch {
   if (skip === 0) return batch;
   assert(skip > 0 && skip < batch.count, 'slice outside the batch');
@@ -332,7 +364,7 @@ export function dropFirst(batch: EntryBatch, skip: number): EntryBatch {
   return { count: batch.count - skip, offsets, bytes: batch.bytes.subarray(start) };
 }
 
-/** Collects the entries of one turn. */
+/** Collects the encoded entries of one event-loop iteration into a batch. */
 export class BatchBuilder {
   #writer = new ByteWriter(4096);
   #ends: number[] = [];
@@ -345,7 +377,7 @@ export class BatchBuilder {
     return this.#writer.length;
   }
 
-  /** Write one entry here, then call `endEntry`. */
+  /** The writer for the next entry. Call `endEntry` after writing it. */
   get writer(): ByteWriter {
     return this.#writer;
   }
@@ -364,7 +396,7 @@ export class BatchBuilder {
   }
 }
 
-/** Building and slicing batches of encoded entries. A slice shares the bytes of the whole. */
+/** Identifies the leader that proposes an entry on its own behalf. */
 export interface Proposer {
   readonly self: MemberId;
   readonly boot: number;
@@ -372,9 +404,9 @@ export interface Proposer {
 }
 
 /**
- * What a leader puts into the log by itself: from no session, and outside the order of its requests. `version`: the
- * cluster's. A raise is written under the version that it raises to: who does
- * not know that one stops there.
+ * Adds an entry that the leader proposes itself, with no session and no request number. `version`
+ * is the cluster version. An entry that raises the version is encoded with the new one, so that a
+ * member that does not support it stops at that entry.
  */
 export function addOwnEntry(
   builder: BatchBuilder,
@@ -401,27 +433,29 @@ interface Waiting {
   readonly slot: Slot;
 }
 
-/** Of a connection. */
+/** The number of queued writes of one connection, and the quota key under which they are queued. */
 interface Stand {
   readonly holder: string;
   count: number;
 }
 
 /**
- * Where changes wait while more is under way to the leader than it takes at once, of all or of their holder. Each holder has a lane
- * of his own, and they take turns: whoever writes without end waits for himself, and others pass. While there is room nothing waits here.
+ * Admission control for writes. Writes wait here while too many bytes are in flight to the leader,
+ * in total or for their quota key. Each quota key has its own queue and the queues are served
+ * round-robin, so a heavy writer delays only itself. While there is capacity, nothing waits.
  *
- * Invariant: the changes of one connection keep their order. So all that wait of one are in one lane, whoever it speaks for meanwhile.
+ * Invariant: the writes of one connection keep their order. All its waiting writes therefore stay
+ * in one queue, even if its quota key changes meanwhile.
  */
 export class Entrance {
   readonly #queue: OriginQueue;
   readonly #underWay: UnderWay;
   readonly #lanes = new Lanes<Waiting>();
-  /** Of what waits, by holder. */
+  /** Queued bytes, by quota key. */
   readonly #held = new Tally();
   readonly #stands = new Map<ClientConnection, Stand>();
   #bytes = 0;
-  /** When the next deadline may be over. */
+  /** The earliest time at which a queued write can reach its deadline. */
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(queue: OriginQueue) {
@@ -429,7 +463,7 @@ export class Entrance {
     this.#underWay = new UnderWay(queue);
   }
 
-  /** Accepted and not applied. */
+  /** Number of writes that are accepted but not yet applied. */
   get count(): number {
     return this.#queue.count + this.#lanes.length;
   }
@@ -438,12 +472,15 @@ export class Entrance {
     return this.#queue.bytes + this.#bytes;
   }
 
-  /** What waits here can go on. */
+  /** Whether any queued write can be admitted now. */
   get hasRoom(): boolean {
     return this.#lanes.some(this.#hasRoomFor);
   }
 
-  /** He has most of what waits, and there is hardly room for others. */
+  /**
+   * Returns whether this quota key has exceeded its fair share of the queue while little capacity
+   * is left for others.
+   */
   isFullFor(holder: string, isOperator: () => boolean): boolean {
     if (this.#lanes.length === 0) return false;
     const own = this.#held.of(holder);
@@ -463,13 +500,16 @@ export class Entrance {
     this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
   }
 
-  /** At the beginning of a turn: as many as there is room for. */
+  /**
+   * Admits as many queued writes as there is capacity for. Called at the start of each event-loop
+   * iteration.
+   */
   letIn(): void {
     for (let changes = this.#takeTurn(); changes.length > 0; changes = this.#takeTurn())
       for (const change of changes) this.#goOn(change);
   }
 
-  /** Those without an outcome whose deadline is over. */
+  /** Returns the unfinished requests whose deadline has passed. */
   takeOverdue(nowMs: number): Slot[] {
     const overdue = this.#queue.takeOverdue(nowMs);
     if (nowMs < this.#dueMs) return overdue;
@@ -510,7 +550,7 @@ export class Entrance {
     const stand = this.#stands.get(slot.connection)!;
     this.#resize(stand.holder, -costOf(body));
     if (--stand.count === 0) this.#stands.delete(slot.connection);
-    // Nobody waits for it any more, and no later one of its session needs it.
+    // Drop an abandoned write, unless it has a session sequence number that later writes depend on.
     const isGivenUp = slot.done !== undefined || slot.connection.isClosed;
     if (!isGivenUp || sender.seq > 0) this.#pass(stand.holder, change);
   }
@@ -525,17 +565,23 @@ function costOf(body: Uint8Array): number {
   return body.length + PENDING_REQUEST_BYTES;
 }
 
-/** Successive changes of one holder. */
+/** Consecutive in-flight writes of one quota key, accounted for together. */
 interface Piece {
   readonly holder: string;
   last: number;
   bytes: number;
 }
 
-/** Small changes are counted together until they are so much: each alone would cost more than it tells. */
+/**
+ * Small writes are grouped up to this size, because tracking each one would cost more than the
+ * precision is worth.
+ */
 const PIECE_BYTES = 16 * 1024;
 
-/** How much of each holder is on its way to the leader: whoever comes next waits for all of it, in every log and on every disk. */
+/**
+ * Tracks the bytes in flight to the leader per quota key. Every later write has to wait for them to
+ * reach each log and disk.
+ */
 class UnderWay {
   readonly #queue: Pick<OriginQueue, 'applied' | 'last'>;
   readonly #pieces = new Fifo<Piece>();
@@ -555,7 +601,7 @@ class UnderWay {
     return this.#bytes.of(holder);
   }
 
-  /** The change that the queue was given last. */
+  /** Accounts for the write that was last added to the origin queue. */
   add(holder: string, bytes: number): void {
     const { last } = this.#queue;
     const { length } = this.#pieces;

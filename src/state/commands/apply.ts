@@ -1,6 +1,8 @@
 /**
- * Every kind of command, what roles must allow for it, and what it does: a new one needs a row here, and a file for what it does.
- * Where its paths and services stand is known from its fields (`codec/command-schemas.ts`).
+ * The dispatch table of the state machine: for every command kind, the permission that it requires
+ * and the function that applies it. A new command needs an entry here and a file with its
+ * implementation. Its paths and service names are qualified with the namespace according to its
+ * schema (`codec/command-schemas.ts`).
  */
 import { servicePath } from '../../codec/instance.js';
 import type { CommandBody, CommandKind, Upgrade } from '../../model/command.js';
@@ -43,10 +45,15 @@ import { applyDropSuspects, applyReportTimeout, applyUpdateSuspect } from './sus
 import { applyTransact } from './transact.js';
 
 interface Row<Body> {
-  /** What is missing. It is asked before anything that the command names is looked at. */
+  /**
+   * Returns a rejection if the sender lacks a required permission. It runs before any node that the
+   * command names is looked up.
+   */
   readonly lacks: (body: Body, work: Work) => Refused | undefined;
   readonly apply: (body: Body, work: Work) => Outcome;
-  /** It is not asked from within a part of the cluster. */
+  /**
+   * If true, the command affects the whole cluster and is allowed only in the default namespace.
+   */
   readonly isOfCluster?: true;
 }
 
@@ -56,7 +63,7 @@ const ofService = ({ service }: { readonly service: string }) => servicePath(ser
 const atPath = ({ path }: { readonly path: string }) => path;
 const ofNamespace = (_: CommandBody, root: string) => root;
 const ofCluster = () => ROOT;
-/** No door offers what a leader proposes. */
+/** Authorization for commands that only the leader proposes. No protocol adapter exposes them. */
 const byLeader = needs('admin', ofCluster);
 
 const COMMANDS: {
@@ -70,7 +77,8 @@ const COMMANDS: {
   forget: { lacks: needs('operate', atPath), apply: applyForget },
   setAcl: { lacks: needs('write', atPath), apply: applySetAcl },
   setQuota: {
-    // That of a whole namespace binds its own operators.
+    // A quota on a whole namespace also limits that namespace's operators, so setting it requires a
+    // cluster-level permission.
     lacks: needs('operate', ({ path }, root) => (path === root ? ROOT : path)),
     apply: applySetQuota,
   },
@@ -126,10 +134,13 @@ export function applyBody(body: CommandBody, work: Work): Outcome {
   return rowOf(body).apply(body, work);
 }
 
-/** Undefined: it is allowed, or only reported (`work.lack`). */
+/**
+ * Authorizes a command. Returns undefined if it is allowed, or if the denial is only reported
+ * (`context.missingGrant`).
+ */
 export function permissionProblem(body: CommandBody, work: Work): Refused | undefined {
   const { mode } = work.state.rights;
-  // What the leader does by itself has no number.
+  // Commands that the leader proposes itself have request number 0 and need no authorization.
   if (work.envelope.origin.number === 0) return undefined;
   const row = rowOf(body);
   const problem = namespaceProblem(row, work);
@@ -154,7 +165,7 @@ function namespaceProblem(
     : undefined;
 }
 
-/** An operator's word that the cluster version rises. */
+/** Raises the cluster version at an operator's request, and audits the upgrade. */
 function applyUpgrade(body: Upgrade, work: Work): Outcome {
   const { version, isAuto } = body;
   work.state.version.raise(version, isAuto);

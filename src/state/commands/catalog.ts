@@ -1,6 +1,7 @@
 /**
- * Claims on the roll. A claim's incarnation is its revision; a fresh start may take
- * over what is evidently its own place, and whoever was displaced can change nothing any more.
+ * Applies the commands that register, update and deregister instances. A registration's incarnation
+ * is its revision. A restarted server may take over a registration that is clearly its own, and the
+ * replaced registration can then no longer change anything.
  */
 import { decodePlace, instancePath, servicePath } from '../../codec/instance.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
@@ -33,13 +34,17 @@ export function applyRegister(body: Register, work: Work): Outcome {
           kind: body.isStatic ? 'persistent' : 'ephemeral',
         })
       : work.takeOver(holder, { data, owner, place: { address, port } });
-  // What an operator said of the id goes for whoever registers under it.
+  // An operator override is tied to the id, so it applies to any instance that registers under that
+  // id.
   const override = work.state.overrides.get(path);
   const claim = { path, stat, tookOver: holder !== undefined };
   return { type: 'registered', ...claim, ...(override !== undefined && { override }) };
 }
 
-/** Why nobody may register so now. Changes nothing: it is asked beforehand, too. */
+/**
+ * Returns a rejection if the registration is not possible now. It has no side effects, because it
+ * is also called as a pre-check.
+ */
 export function claimRefusal(body: Register, work: Work): Refused | undefined {
   const path = instancePath(body.service, body.id);
   const override = work.state.overrides.get(path);
@@ -64,7 +69,10 @@ export function applyUpdate(body: UpdateInstance, work: Work): Outcome {
   return refusal ?? { type: 'set', stat: work.setData(node, body.data) };
 }
 
-/** The causes that subscribers see: its own session closed it, an operator took it off, somebody else did. */
+/**
+ * Deregisters an instance. Subscribers see the cause `close` if its own session did so, `operator`
+ * for an operator, and `client` for any other client.
+ */
 export function applyDeregister(body: Deregister, work: Work): Outcome {
   const path = instancePath(body.service, body.id);
   const node = work.state.nodes.get(path);
@@ -95,7 +103,10 @@ function holderRefusal(body: Register, holder: NodeRecord, work: Work): Refused 
   );
 }
 
-/** A place may be taken from oneself, from a session that lost its connection, or from the same address. */
+/**
+ * Returns ID_IN_USE unless the existing registration belongs to the same session, belongs to a
+ * disconnected session, or has the same address and port.
+ */
 function holderObjects(body: Register, holder: NodeRecord, work: Work): Refused | undefined {
   const owner = work.state.ownerOf(holder);
   if (owner !== undefined && (owner === work.session || owner.detached)) return undefined;
@@ -104,7 +115,7 @@ function holderObjects(body: Register, holder: NodeRecord, work: Work): Refused 
   return refused('ID_IN_USE', held === undefined ? holder.path : placeText(held));
 }
 
-/** Whether the node holds a server that is there. */
+/** Returns whether the node holds an instance with this address and port. */
 export function isAt(
   { data }: NodeRecord,
   { address, port }: Pick<Register, 'address' | 'port'>,
@@ -113,17 +124,23 @@ export function isAt(
   return held?.address === address && held.port === port;
 }
 
-/** An instance of the session that asks is that session's, whatever the access lists say. */
+/**
+ * Returns whether the sender's session owns the instance. An owner may always change its instance,
+ * regardless of ACLs.
+ */
 function isOwn(node: NodeRecord, work: Work): boolean {
   return node.owner !== NO_SESSION && node.owner === work.envelope.session;
 }
 
-/** A static instance is anyone's (the incarnation is the key), and any is an anonymous caller's. */
+/**
+ * Returns whether session ownership does not restrict the request. Any client may change a static
+ * instance if it knows the incarnation, and a sessionless client may change any instance.
+ */
 function isFree(node: NodeRecord, work: Work): boolean {
   return node.owner === NO_SESSION || work.envelope.session === NO_SESSION;
 }
 
-/** An operator has taken the id off, and refuses it. */
+/** Returns whether an operator has deregistered the id and still blocks it from registering. */
 export function isTakenOff(override: Override | undefined, time: number): override is Override {
   if (override?.action !== 'deregister') return false;
   return override.until === 0 || override.until > time;

@@ -1,4 +1,7 @@
-/** Namespaces are made and removed from the default one. */
+/**
+ * Applies the commands that create and remove namespaces. They are issued from the default
+ * namespace.
+ */
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { CreateNamespace, RemoveNamespace } from '../../model/command.js';
 import { NAMESPACES_MAX } from '../../model/limits.js';
@@ -38,7 +41,10 @@ export function applyRemoveNamespace(body: RemoveNamespace, work: Work): Outcome
   return DONE;
 }
 
-/** Clients with a session rely on it, whether they have nodes or not. */
+/**
+ * Rejects removing a namespace that is in use. Clients with a session depend on it even if they own
+ * no nodes.
+ */
 function inUse(
   { name, recursive }: RemoveNamespace,
   root: NodeRecord,
@@ -52,7 +58,7 @@ function inUse(
       `namespace ${name} has ${clients} sessions: stop its clients first`,
     );
   if (recursive) return tooManyIn(root);
-  // The members make the node above all services, and nobody deletes it.
+  // Do not count an empty `/services` node: members create it automatically and never delete it.
   const services = nodes.get(fullPath(root.path, SERVICES_ROOT));
   const left = nodes.countIn(root.path) - (services?.childCount === 0 ? 2 : 1);
   if (left === 0) return undefined;

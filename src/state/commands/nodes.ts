@@ -1,4 +1,6 @@
-/** Changes of nodes: ZooKeeper's rules, in ZooKeeper's order of checks. */
+/**
+ * Applies node writes with ZooKeeper's semantics, and checks errors in the same order as ZooKeeper.
+ */
 
 import { isServicesRoot } from '../../codec/instance.js';
 import { NOBODY } from '../../model/audit-records.js';
@@ -24,7 +26,7 @@ import { countSubtree } from '../quotas.js';
 
 const SUFFIX_DIGITS = 10;
 
-/** Create: ZooKeeper's rules, in ZooKeeper's order of checks. */
+/** Creates a node, with the same rules and order of checks as ZooKeeper. */
 export function applyCreate(body: Create, work: Work): Created | Refused {
   const acl = resolveAcl(body.acl, work.envelope.identities);
   if ('type' in acl) return acl;
@@ -62,8 +64,9 @@ function newProblem(path: string, { data }: Create, work: Work): Refused | undef
 }
 
 /**
- * Whether the create replaces a suspect. ZooKeeper's clients register by creating a node. They do
- * not see a suspect that timed out, and would wait for a restored one to go.
+ * Returns whether the create replaces a suspect. ZooKeeper clients register by creating a node.
+ * They cannot see a suspect that timed out, and would otherwise wait for a restored one to
+ * disappear.
  */
 function isClaim({ nodeKind }: Create, held: NodeRecord, { state, session }: Work): boolean {
   const keeping = state.ownerOf(held)?.keeping;
@@ -75,7 +78,7 @@ function suffix(createCount: number): string {
   return createCount.toString().padStart(SUFFIX_DIGITS, '0');
 }
 
-/** Set: replaces a node's data when the version is the expected one. */
+/** Replaces a node's data if its version matches the expected version. */
 export function applySet(body: SetData, work: Work): DataSet | Refused {
   const node = work.find(body.path);
   if (node === undefined) return refused('NO_NODE', body.path);
@@ -89,7 +92,10 @@ export function applySet(body: SetData, work: Work): DataSet | Refused {
   return { type: 'set', stat: work.visibleStat(node, work.setData(node, body.data)) };
 }
 
-/** Delete: only nodes without children, never the root. Whoever may not delete there learns not what is there. */
+/**
+ * Deletes a childless node other than the root. Permission is checked first, so that an
+ * unauthorized client cannot learn whether the node exists.
+ */
 export function applyDelete(body: Delete, work: Work): Deleted | Refused {
   const { path, version } = body;
   const above = parentPath(path);
@@ -111,8 +117,8 @@ export function applyDelete(body: Delete, work: Work): Deleted | Refused {
 }
 
 /**
- * A node and everything below it at one revision, or nothing. Descendants go before their ancestors, in the reverse
- * order of a depth-first walk, as a client would have to delete them one by one.
+ * Deletes a subtree atomically at one revision. Descendants are deleted before their ancestors, in
+ * reverse depth-first order, just as a client would have to delete them one by one.
  */
 export function applyDeleteTree({ path, by }: DeleteTree, work: Work): Removed | Refused {
   const top = work.state.nodes.get(path);
@@ -136,7 +142,7 @@ export function tooManyIn(top: NodeRecord): Refused | undefined {
   return refused('TOO_LARGE', `${top.path} holds ${holds} nodes, ${limit}: delete its parts first`);
 }
 
-/** Depth first, parents first, siblings by name. */
+/** Lists a subtree depth-first, with parents before children and siblings in name order. */
 export function nodesIn(top: NodeRecord): NodeRecord[] {
   const nodes: NodeRecord[] = [];
   const pending = [top];
@@ -149,7 +155,10 @@ export function nodesIn(top: NodeRecord): NodeRecord[] {
   return nodes;
 }
 
-/** Replacing a node's access list. As in ZooKeeper its own version counts, and no event tells of it. */
+/**
+ * Replaces a node's ACL. As in ZooKeeper, the expected version is the ACL version, and no event is
+ * emitted.
+ */
 export function applySetAcl(body: SetAcl, work: Work): DataSet | Refused {
   const { path, version } = body;
   const acl = resolveAcl(body.acl, work.envelope.identities);
@@ -195,8 +204,9 @@ export function applyReap(body: Reap, work: Work): Deleted | Done {
 }
 
 /**
- * Childless, and a ttl node, or a container that was in use: ZooKeeper's rule, that it once had children.
- * A service is kept by its settings, and is in use from the first instance or the first settings on.
+ * Returns whether a node may be reaped: it is childless, and is a TTL node or a container that has
+ * been used. As in ZooKeeper, a container counts as used once it has had a child. A service node
+ * counts as used from its first instance or settings, and is never reaped while it has settings.
  */
 export function isReapable(node: NodeRecord): boolean {
   if (node.childCount > 0) return false;

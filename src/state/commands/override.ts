@@ -1,4 +1,7 @@
-/** An operator's word over an instance: set, replaced or lifted, seen by subscribers as one event. */
+/**
+ * Applies operator overrides of instances. Subscribers see each override that is set, replaced or
+ * removed as one event.
+ */
 import { instancePath, servicePath } from '../../codec/instance.js';
 import type { AuditAction } from '../../model/audit-records.js';
 import type { ExpireOverride, SetOverride } from '../../model/command.js';
@@ -13,7 +16,10 @@ const ACTIONS: Readonly<Record<SetOverride['action'], AuditAction>> = {
   lift: 'undrain',
 };
 
-/** Taking an instance off deletes it and keeps its id from registering until lifted. */
+/**
+ * Sets or removes an override. A `deregister` override deletes the instance and blocks its id from
+ * registering until the override is removed.
+ */
 export function applyOverride(body: SetOverride, work: Work): Done | Refused {
   const { service, id, action, actor, reason, until } = body;
   const { overrides } = work.state;
@@ -35,13 +41,19 @@ export function applyOverride(body: SetOverride, work: Work): Done | Refused {
   return DONE;
 }
 
-/** What would be needed to do it by hand: to take an instance off, or to change what its service shows. */
+/**
+ * Checks the service node's ACL for the permission that the equivalent direct change would need:
+ * DELETE to deregister an instance, WRITE otherwise.
+ */
 function mayOverride({ service, action }: SetOverride, work: Work): boolean {
   const node = work.state.nodes.get(servicePath(service));
   return node === undefined || work.may(action === 'deregister' ? DELETE : WRITE, node);
 }
 
-/** One that was set again since is another. */
+/**
+ * Removes an expired override. It is a no-op if the override has been set again since the leader
+ * proposed the expiry.
+ */
 export function applyExpireOverride(body: ExpireOverride, work: Work): Done {
   const path = instancePath(body.service, body.id);
   const override = work.state.overrides.get(path);

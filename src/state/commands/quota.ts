@@ -1,4 +1,7 @@
-/** Setting and lifting quotas. What stands there already is counted once, and may be over the quota. */
+/**
+ * Sets and removes quotas. Existing nodes are counted once when a quota is added, and may already
+ * exceed it.
+ */
 import type { SetQuota } from '../../model/command.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../../model/limits.js';
 import type { Done, Refused } from '../../model/outcome.js';

@@ -1,6 +1,7 @@
 /**
- * Rules of access come and go, in each namespace its own. While they are enforced somebody is admin of the cluster: nobody
- * can lock everybody out.
+ * Applies the commands that set and remove access rules. Each namespace has its own rules. While
+ * rules are enforced, at least one identity must remain a cluster admin, so that operators cannot
+ * lock themselves out.
  */
 import {
   builtInGrants,
@@ -44,7 +45,10 @@ export function applyRemoveRule(body: RemoveRule, work: Work): Outcome {
   return DONE;
 }
 
-/** Whoever is a token loses its roles with it. */
+/**
+ * Resolves which rule a removal refers to. Removing the role binding of a token's identity removes
+ * the token itself, which holds the roles.
+ */
 export function removalMeant(
   { what, name }: RemoveRule,
   root: string,
@@ -53,7 +57,11 @@ export function removalMeant(
   return token === undefined ? { what, name } : { what: 'token', name: token };
 }
 
-/** A token has its roles by its own rule. A second one for whoever bears it could take none of them away. */
+/**
+ * Resolves which rule to store. A role binding for a token's identity becomes an update of the
+ * token rule, because a token's roles live in its own rule and a separate binding could not revoke
+ * any of them.
+ */
 export function ruleMeant(
   { name, rule }: SetRule,
   { root, state }: Pick<Work, 'root' | 'state'>,
@@ -67,7 +75,10 @@ export function ruleMeant(
   return { name: token, rule: { ...known, roles: rule.roles } };
 }
 
-/** The former secret stays good for as long as was asked, and no longer than it would have been. A retry changes nothing. */
+/**
+ * Fills in a rotated token's previous secret. It stays valid for the requested overlap, but never
+ * beyond its original expiry. Retrying the rotation changes nothing.
+ */
 function afterFormer({ former, ...rule }: TokenRule, known: TokenRule | undefined): TokenRule {
   if (former === undefined || known === undefined) return rule;
   if (known.hash === rule.hash) return { ...rule, ...(known.former && { former: known.former }) };
@@ -76,7 +87,10 @@ function afterFormer({ former, ...rule }: TokenRule, known: TokenRule | undefine
   return { ...rule, former: { hash: known.hash, expiresAt } };
 }
 
-/** Notes a replacement that ends the former secret at once. Any other change keeps the last one. */
+/**
+ * Sets `resetRevision` if the secret is replaced without an overlap period. Any other change keeps
+ * the existing value.
+ */
 function withResetRevision(name: string, rule: TokenRule, work: Work): TokenRule {
   const { rights } = work.state;
   const known = rights.own(work.root, name);
@@ -86,7 +100,10 @@ function withResetRevision(name: string, rule: TokenRule, work: Work): TokenRule
   return resetRevision === undefined ? rule : { ...rule, resetRevision };
 }
 
-/** The name of a token of this namespace; undefined: it is somebody else, or all whose names begin so. */
+/**
+ * Returns the token name if the identity is a single token of this namespace. Returns undefined for
+ * any other identity or a wildcard.
+ */
 function ownToken(identity: string, root: string): string | undefined {
   const start = root === ROOT ? TOKEN : `${TOKEN}${namespaceOf(root)}/`;
   const name = identity.startsWith(start) ? identity.slice(start.length) : '';
@@ -95,7 +112,8 @@ function ownToken(identity: string, root: string): string | undefined {
 
 function ruleProblem({ name, rule }: NamedRule, { root, state }: Work): Refused | undefined {
   const { rights } = state;
-  // Members fetch the keys of issuers from where the rule says, so that is for the admins of the cluster.
+  // Members fetch an issuer's keys from the URL in its rule, so only cluster admins may set issuer
+  // rules.
   if (root !== ROOT && (rule.kind === 'mode' || rule.kind === 'issuer'))
     return refused(
       'INVALID_ARGUMENT',

@@ -1,4 +1,7 @@
-/** The nodes that a service needs: made with its first instance or its first settings. */
+/**
+ * Creates the nodes of a service on demand, with its first instance or its first settings, and
+ * applies settings changes.
+ */
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { ANY_VERSION, type SetSettings } from '../../model/command.js';
 import { NO_SESSION } from '../../model/ids.js';
@@ -10,7 +13,10 @@ import { NO_INCARNATION, refused, type Work } from '../apply-context.js';
 import type { NodeRecord } from '../nodes.js';
 import { NO_DATA } from '../row-store.js';
 
-/** Why what is missing of `paths` may not be made: asked before anything is. */
+/**
+ * Returns a rejection if the missing nodes among `paths` cannot be created. Call it before creating
+ * any of them.
+ */
 export function makingProblem(
   paths: readonly string[],
   bytes: number,
@@ -24,7 +30,10 @@ export function makingProblem(
   return work.hasQuotas ? work.overQuotaBy(missing, bytes) : undefined;
 }
 
-/** A container: it goes when its last instance went, unless it has settings. */
+/**
+ * Returns the service's node, creating it if needed. It is a container, so it is reaped after its
+ * last instance is gone unless it has settings.
+ */
 export function ensureService(service: string, work: Work, data: Uint8Array = NO_DATA): NodeRecord {
   const path = servicePath(service);
   const above = parentPath(path)!;
@@ -55,7 +64,7 @@ function ensure(
   return nodes.get(path)!;
 }
 
-/** A service's settings: the data of its node, replaced by compare-and-set. */
+/** Replaces a service's settings, which are the data of its node, by compare-and-set. */
 export function applySettings(body: SetSettings, work: Work): DataSet | Refused {
   const path = servicePath(body.service);
   const node = work.state.nodes.get(path);

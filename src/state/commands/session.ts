@@ -1,6 +1,6 @@
 /**
- * The life of sessions. Nothing here looks at a clock: the leader decides when to propose, apply decides
- * whether that still holds (contract 5, 6).
+ * Applies the session lifecycle commands. This code never reads a clock: the leader decides when to
+ * propose a command, and applying it checks that the decision is still valid (contract 5, 6).
  */
 
 import { holderOf } from '../../admission/fair-share.js';
@@ -22,7 +22,7 @@ import { lostBy } from '../rbac/revocation.js';
 import { isEqual, SessionRecord } from '../sessions.js';
 import { timeOutSession } from './suspects.js';
 
-/** A repeated open finds the session by its secret and attaches to it. */
+/** Opens a session. A repeated open finds the existing session by its secret and attaches to it. */
 export function applyOpen(body: OpenSession, work: Work): Outcome {
   const known = work.state.sessions.withSecret(body.secretHash);
   if (known !== undefined) return openAgain(known, body, work);
@@ -47,7 +47,9 @@ export function applyOpen(body: OpenSession, work: Work): Outcome {
   return attached(session);
 }
 
-/** Whoever asks for other times gets them. */
+/**
+ * Attaches to an existing session and updates its timeout and grace period to the requested values.
+ */
 function openAgain(known: SessionRecord, { timeoutMs, graceMs }: OpenSession, work: Work): Outcome {
   if (!isHere(known, work)) return refused('WRONG_SECRET', '');
   work.state.tracker.touch(known);
@@ -70,7 +72,10 @@ export function applyClose(work: Work): Done | Refused {
   return DONE;
 }
 
-/** A report of an older attachment, of another term, or of a session without grace means nothing. */
+/**
+ * Marks a session as disconnected. Ignores a report for an older attachment, from another term, or
+ * for a session without a grace period.
+ */
 export function applyDetach(body: DetachSession, work: Work): Done {
   const session = work.state.sessions.get(body.session);
   if (session === undefined || body.term !== work.term) return DONE;
@@ -81,7 +86,10 @@ export function applyDetach(body: DetachSession, work: Work): Done {
   return DONE;
 }
 
-/** A session that attached or asked for anything since the leader decided lives on. */
+/**
+ * Expires a session, unless it has attached again or sent a request since the leader proposed the
+ * expiry.
+ */
 export function applyExpire(body: ExpireSession, work: Work): Done {
   const session = work.state.sessions.get(body.session);
   if (session === undefined || body.term !== work.term) return DONE;
@@ -93,7 +101,10 @@ export function applyExpire(body: ExpireSession, work: Work): Done {
   return DONE;
 }
 
-/** An operator's act: the nodes go as by a close, and the audit says who did it. */
+/**
+ * Revokes a session at an operator's request. Its nodes are deleted as on close, and the action is
+ * audited.
+ */
 export function applyRevoke(body: RevokeSession, work: Work): Removed | Refused {
   const session = work.state.sessions.get(body.session);
   if (session === undefined || !isHere(session, work))
@@ -102,7 +113,10 @@ export function applyRevoke(body: RevokeSession, work: Work): Removed | Refused 
   return { type: 'removed', nodes: endSession(session, 'revoke', work) };
 }
 
-/** By the leader only: what the rules no longer let its owner have goes, whoever speaks for it. */
+/**
+ * Applies a leader-only review. It removes the session, or those of its registrations, that the
+ * access rules no longer allow its owner, regardless of which client is attached.
+ */
 export function applyReview({ session: id }: ReviewSession, work: Work): Done {
   const session = work.state.sessions.get(id);
   if (session === undefined) return DONE;
@@ -121,7 +135,10 @@ function inOrder(nodes: Iterable<NodeRecord>): readonly NodeRecord[] {
   return [...nodes].sort((a, b) => comparePaths(a.path, b.path));
 }
 
-/** For the other namespaces the session does not exist. */
+/**
+ * Returns whether the session belongs to the request's namespace. Sessions are invisible to other
+ * namespaces.
+ */
 function isHere({ namespace }: SessionRecord, { envelope }: Work): boolean {
   return namespace === (envelope.namespace ?? '');
 }
@@ -142,7 +159,10 @@ function attached(session: SessionRecord): SessionAttached {
   return { type: 'attached', session: id, epoch, timeoutMs, graceMs, lastSeq };
 }
 
-/** All ephemerals go in this one revision, in the order of their paths (contract S12). */
+/**
+ * Ends a session and deletes all its ephemeral nodes at this one revision, in path order (contract
+ * S12).
+ */
 function endSession(session: SessionRecord, cause: EndCause, work: Work): number {
   const nodes = inOrder(session.ephemerals);
   const why = cause === 'expiry' ? (session.keeping ?? cause) : cause;

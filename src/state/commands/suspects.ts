@@ -1,4 +1,7 @@
-/** The commands that begin, list, unlist and end suspects (`state/suspects.ts`). */
+/**
+ * Applies the commands that create, list, unlist and remove suspects: instances that timed out but
+ * may still be alive (`state/suspects.ts`).
+ */
 
 import { holderOf } from '../../admission/fair-share.js';
 import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
@@ -31,7 +34,10 @@ import { hasInvalidToken, mayKeep } from '../rbac/revocation.js';
 import type { SessionRecord } from '../sessions.js';
 import { isTakenOff } from './catalog.js';
 
-/** Ends a session that timed out. Its instances become suspects, and all its other nodes go. */
+/**
+ * Ends a session that timed out. Its instances become suspects, and all its other nodes are
+ * deleted.
+ */
 export function timeOutSession(session: SessionRecord, body: ExpireSession, work: Work): void {
   const listed = new Map<NodeRecord, Uint8Array>();
   for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
@@ -46,7 +52,10 @@ export function timeOutSession(session: SessionRecord, body: ExpireSession, work
   work.change = { type: 'ended', session: session.id, cause: body.cause, keeper };
 }
 
-/** The instance stays listed, as a suspect, until the leader has decided. */
+/**
+ * Applies a probe timeout. The instance stays listed as a suspect until the leader decides whether
+ * to keep serving it.
+ */
 export function applyReportTimeout(body: ReportTimeout, work: Work): Done | Refused {
   const path = instancePath(body.service, body.id);
   const node = work.state.nodes.get(path);
@@ -83,7 +92,10 @@ function beginSuspect(
   return marked;
 }
 
-/** A registration that timed out because its token was revoked or has expired is no suspect. */
+/**
+ * Returns whether the instance's owner may still register it. An instance that timed out because
+ * its token was revoked or expired must not become a suspect.
+ */
 function isStillAuthorized(
   { path, identities, claimRevision }: Pick<SuspectRow, 'path' | 'identities' | 'claimRevision'>,
   { state: { rights }, time }: Work,
@@ -100,7 +112,7 @@ export function applyUpdateSuspect({ path, revision, action }: UpdateSuspect, wo
   return DONE;
 }
 
-/** Returns false if the instance may not return to the catalog. */
+/** Lists a suspect in the catalog. Returns false if the instance may not return to it. */
 function list(row: SuspectRow, work: Work): boolean {
   const { path, source, acl, identities } = row;
   const { nodes, overrides } = work.state;
@@ -143,14 +155,14 @@ function endSuspect(row: SuspectRow, work: Work): void {
 }
 
 /**
- * Ends the suspects that the entry has made obsolete: those whose node or service a client has
- * replaced or deleted, and those at the address and port of an instance that was registered. It
- * runs after every command, because raw node writes register instances too.
+ * Removes the suspects that this entry has made obsolete: those whose node or service a client
+ * replaced or deleted, and those with the address and port of a newly registered instance. It runs
+ * after every command, because raw node writes can register instances too.
  */
 export function endObsoleteSuspects(work: Work): void {
   const { suspects } = work.state;
   if (suspects.size === 0) return;
-  // Ending a suspect appends events, which need no second look.
+  // Iterate over a copy: removing a suspect appends events, which do not need to be checked.
   for (const event of [...work.events]) {
     if (event.type === 'overridden') continue;
     if (isInstancePath(event.path)) endByInstanceEvent(event, work);

@@ -1,4 +1,7 @@
-/** Transactions: guards first, then operations in order; a refusal takes everything back (contract 10). */
+/**
+ * Applies transactions: first the guards, then the operations in order. Any rejection rolls back
+ * the whole transaction (contract 10).
+ */
 import { unreachable } from '../../lib/assert.js';
 import { NOBODY } from '../../model/audit-records.js';
 import {
@@ -54,8 +57,8 @@ function applyStep(operation: TransactOperation, work: Work): TransactResult | R
 }
 
 /**
- * Takes what it would take to get there by creating below the node and by writing to it; nothing where the same
- * transaction has made the node.
+ * Advances a node's counters. Raising the create count requires CREATE, and raising the version
+ * requires WRITE, unless the same transaction created the node.
  */
 function raise(body: Raise, work: Work): DataSet | Refused {
   const node = work.state.nodes.get(body.path);
@@ -68,7 +71,9 @@ function raise(body: Raise, work: Work): DataSet | Refused {
   return { type: 'set', stat: work.raise(node, body) };
 }
 
-/** Looks at what the operations before it have left. */
+/**
+ * Checks a node's version against the state left by the preceding operations of the transaction.
+ */
 function check({ path, version }: Check, work: Work): Checked | Refused {
   const node = work.find(path);
   if (node === undefined) return refused('NO_NODE', path);
@@ -77,7 +82,10 @@ function check({ path, version }: Check, work: Work): Checked | Refused {
   return { type: 'checked' };
 }
 
-/** What a guard says of a node that may not be read would find out by guessing what is in it. */
+/**
+ * Evaluates a guard. It requires READ on the node, because a client could otherwise use guards to
+ * guess the node's contents.
+ */
 function guardProblem(guard: Guard, work: Work): 'DENIED' | 'GUARD_FAILED' | undefined {
   const node = work.state.nodes.get(guard.path);
   if (node !== undefined && !work.may(READ, node)) return 'DENIED';
@@ -89,7 +97,10 @@ function holds(guard: Guard, node: NodeRecord | undefined): boolean {
   return node === undefined ? isOnlyExistence(guard) : matches(guard, node);
 }
 
-/** Nothing but `exists` can hold of a node that is not there. */
+/**
+ * Returns whether the guard has no condition other than `exists`. No other condition can hold for a
+ * missing node.
+ */
 function isOnlyExistence(guard: Guard): boolean {
   return (
     guard.version === undefined &&

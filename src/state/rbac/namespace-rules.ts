@@ -1,4 +1,4 @@
-/** The rules of access of one namespace, and which roles they give to whom. */
+/** The access rules of one namespace, and the resolution of identities to roles and grants. */
 import { type Grant, parseGrant } from '../../codec/grant.js';
 import type { RuleRow } from '../../codec/row.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
@@ -14,15 +14,18 @@ import { fullName, isForeignToken, namespaceOf } from '../../model/namespace.js'
 import { compareNames, ROOT } from '../../model/path.js';
 import { KeptRow } from '../dirty-tracking.js';
 
-/** Its name is full: namespaces may call theirs the same. */
+/**
+ * A stored access rule. Its name includes the namespace root, because different namespaces may use
+ * the same rule name.
+ */
 export type RuleRecord = KeptRow<RuleRow>;
 
-/** A grant, and through which role of whom. */
+/** A grant together with the role and the identity through which a client has it. */
 export interface HeldGrant extends Grant {
   readonly text: string;
   readonly role: string;
   readonly holder: string;
-  /** It was given in the default namespace, and holds in another. */
+  /** True if the grant was made in the default namespace and is being applied in another one. */
   readonly isOfCluster?: boolean;
 }
 
@@ -30,11 +33,11 @@ type RuleOf<Kind extends RuleKind> = Extract<Rule, { readonly kind: Kind }>;
 
 export class RuleBook {
   readonly #root: string;
-  /** By kind and name, as the namespace knows them. */
+  /** The rules, keyed by kind and by name within the namespace. */
   readonly #records = new Map<string, RuleRecord>();
-  /** Those who hold roles by their address. */
+  /** Lazily built index of the role bindings for IP ranges. */
   #ranges: { readonly range: IpRange; readonly named: NamedRule }[] | undefined;
-  /** Those who hold roles by how their names begin. */
+  /** Lazily built index of the role bindings for identity prefixes. */
   #prefixes: { readonly prefix: string; readonly roles: readonly string[] }[] | undefined;
 
   constructor(root: string) {
@@ -49,7 +52,7 @@ export class RuleBook {
     return this.#records.size;
   }
 
-  /** In the order of their kinds and names. */
+  /** Returns the rules, sorted by kind and name. */
   rules(): readonly NamedRule[] {
     return [...this.#records]
       .sort(([a], [b]) => compareNames(a, b))
@@ -81,7 +84,7 @@ export class RuleBook {
     this.changed();
   }
 
-  /** What was worked out holds no longer. */
+  /** Discards the derived indexes after a rule has changed. */
   changed(): void {
     this.#ranges = undefined;
     this.#prefixes = undefined;
@@ -106,14 +109,20 @@ export class RuleBook {
     return roles;
   }
 
-  /** A token is of the namespace that its name begins with. */
+  /**
+   * Returns the roles of a token. The token's name starts with its namespace, which must be this
+   * one.
+   */
   #rolesOfToken(id: string): readonly string[] {
     const start = this.#root === ROOT ? '' : `${namespaceOf(this.#root)}/`;
     if (!id.startsWith(start)) return [];
     return this.rule('token', id.slice(start.length))?.roles ?? [];
   }
 
-  /** Whoever gives roles to all tokens means those of his namespace: to one of the default one he gives them by its whole name. */
+  /**
+   * Returns the roles from prefix bindings. A wildcard binding for tokens covers only this
+   * namespace's tokens; a token of the default namespace must be bound by its full name.
+   */
   #rolesBeginning(identity: string): readonly string[] {
     if (isForeignToken(this.#root, identity)) return [];
     this.#prefixes ??= this.rules().flatMap(({ name, rule }) =>
@@ -127,7 +136,7 @@ export class RuleBook {
   }
 
   #rolesAt(text: string): readonly string[] {
-    // The zone of a link-local address is this machine's own name for a cable.
+    // Drop the zone id of a link-local address. It only names a local network interface.
     const address = parseIp(text.split('%', 1)[0]!);
     if (address === undefined) return [];
     this.#ranges ??= this.rules().flatMap((named) => {

@@ -1,7 +1,8 @@
 /**
- * What the rules of access let somebody do. Each namespace has rules of its own, which say nothing of others; whoever is
- * admin of the whole default one is admin everywhere. What follows from them for one set of identities is worked out once,
- * until a rule changes. While there are no rules nothing here costs anything.
+ * The RBAC policy: evaluates the access rules. Each namespace has its own rules, which do not
+ * affect other namespaces, except that an admin of the whole default namespace is an admin
+ * everywhere. The grants of each set of identities are cached until a rule changes. Without any
+ * rules, this code adds no overhead.
  */
 
 import { mayHaveMore } from '../../admission/fair-share.js';
@@ -26,10 +27,13 @@ import { isWithin, parentPath, ROOT } from '../../model/path.js';
 import type { TrackedRow, Tracker } from '../dirty-tracking.js';
 import { type HeldGrant, RuleBook } from './namespace-rules.js';
 
-/** Holders by their addresses, and those whose names begin as these do. */
+/**
+ * Matches role binding subjects that can apply to IP identities: `ip:` ranges and wildcards that
+ * cover them.
+ */
 const OF_ADDRESSES = /^(?:ip|i\*)/;
 const TOKEN = 'token:';
-/** Of all namespaces without rules. */
+/** The shared empty rule set of all namespaces that have no rules. */
 const NO_RULES = new RuleBook(ROOT);
 
 interface TokenEntry {
@@ -39,12 +43,12 @@ interface TokenEntry {
 }
 
 export class Rights {
-  /** By the roots of their namespaces. */
+  /** The rules of each namespace, keyed by its root. */
   readonly #books = new Map<string, RuleBook>();
   readonly #tracker: Tracker;
   #mode: AccessMode = 'open';
   #size = 0;
-  /** By the namespace and the identities of somebody. */
+  /** Cache of resolved grants, keyed by namespace and client identities. */
   #standings = new Map<string, readonly HeldGrant[]>();
   #issuers: ReadonlyMap<string, IssuerRule> | undefined;
   #namesAddresses: boolean | undefined;
@@ -58,12 +62,12 @@ export class Rights {
     return this.#mode;
   }
 
-  /** Another one after each change of a rule. */
+  /** An opaque object whose identity changes whenever a rule changes. */
   get era(): object {
     return this.#standings;
   }
 
-  /** Somebody has roles by the address that he comes from. */
+  /** Whether any role binding depends on the client's IP address. */
   get namesAddresses(): boolean {
     this.#namesAddresses ??= [...this.#books.values()].some((book) =>
       book.rules().some(({ name, rule }) => rule.kind === 'holder' && OF_ADDRESSES.test(name)),
@@ -79,7 +83,10 @@ export class Rights {
     return this.#size;
   }
 
-  /** There is room for one more of this namespace: the default one, which is the cluster's, gets the last. */
+  /**
+   * Returns whether a namespace may add another rule under its fair share. The last slots are
+   * reserved for the default namespace.
+   */
   hasRoom(root: string): boolean {
     const shared = { limit: RULES_MAX, used: this.#size, own: this.#book(root).size };
     return mayHaveMore(shared, () => root === ROOT);
@@ -89,19 +96,22 @@ export class Rights {
     for (const book of this.#books.values()) yield* book.records();
   }
 
-  /** Of one namespace, in the order of their kinds and names. */
+  /** Returns the rules of one namespace, sorted by kind and name. */
   rules(root = ROOT): readonly NamedRule[] {
     return this.#book(root).rules();
   }
 
-  /** One of another namespace than the default has that in front: "staging/ci". */
+  /**
+   * Looks up a token rule. The name of a token outside the default namespace is prefixed with its
+   * namespace, as in "staging/ci".
+   */
   token(name: string): TokenRule | undefined {
     const slash = name.indexOf('/');
     const root = slash < 0 ? ROOT : rootOf(name.slice(0, slash));
     return this.#book(root).rule('token', name.slice(slash + 1));
   }
 
-  /** A token of that namespace, by the name that it has there. */
+  /** Looks up a token rule by its unprefixed name within a namespace. */
   own(root: string, name: string): TokenRule | undefined {
     return this.#book(root).rule('token', name);
   }
@@ -136,7 +146,7 @@ export class Rights {
     );
   }
 
-  /** By their names. All namespaces trust the same. */
+  /** The trusted JWT issuers by name. They apply to all namespaces. */
   get issuers(): ReadonlyMap<string, IssuerRule> {
     this.#issuers ??= new Map(
       this.rules(ROOT).flatMap(({ name, rule }) => (rule.kind === 'issuer' ? [[name, rule]] : [])),
@@ -148,7 +158,7 @@ export class Rights {
     return this.#book(root).get(kind, name) !== undefined;
   }
 
-  /** Whether somebody else than that rule's holder is admin of the cluster. */
+  /** Returns whether any rule other than the given one grants the cluster admin role. */
   hasAdminBeside(kind: RuleKind, name: string): boolean {
     return this.rules(ROOT).some(({ name: other, rule }) => {
       const isAnother = rule.kind !== kind || other !== name;
@@ -179,7 +189,10 @@ export class Rights {
     this.#forget();
   }
 
-  /** Its namespace is gone: whoever was let in there is looked at again. */
+  /**
+   * Removes all rules of a deleted namespace. This invalidates the policy, so that the namespace's
+   * clients are authorized again.
+   */
   removeAll(root: string): void {
     for (const { name, rule } of this.rules(root)) this.remove(root, rule.kind, name);
     this.#forget();
@@ -189,7 +202,10 @@ export class Rights {
     return this.#add(rootAbove(row.name), { name: shownName(row.name), rule: row.rule });
   }
 
-  /** As they would be with another rule of that kind and name, or without one. */
+  /**
+   * Returns a copy of the policy in which the rule with this kind and name is replaced, or removed
+   * if `rule` is omitted.
+   */
   changed(root: string, kind: RuleKind, name: string, rule?: Rule): Rights {
     const changed = new Rights(this.#tracker);
     for (const [at, book] of this.#books)
@@ -200,8 +216,9 @@ export class Rights {
   }
 
   /**
-   * Whether roles allow it, whatever the mode is. `isWithin`: by the rules of that namespace alone, since who is admin of the
-   * cluster is not for those to know who are in a part of it.
+   * Checks whether roles allow the action, regardless of the enforcement mode. With
+   * `isNamespaceOnly`, only that namespace's rules count, because its clients must not learn who
+   * the cluster admins are.
    */
   judge(identities: readonly string[], verb: Verb, path: string, isWithin = false): Verdict {
     const held = this.#held(identities, verb, path, isWithin);
@@ -216,7 +233,10 @@ export class Rights {
     return this.#held(identities, verb, path) !== undefined;
   }
 
-  /** The identities that have the grant by a role of their own; `anonymous` may be among them. */
+  /**
+   * Returns the identities that have the permission through one of their own roles. The result may
+   * include `anonymous`.
+   */
   grantees(identities: readonly string[], verb: Verb, path: string): readonly string[] {
     const wanted = shownPath(path);
     return this.#standingOf(identities, rootAbove(path))
@@ -224,7 +244,10 @@ export class Rights {
       .map(({ holder }) => holder);
   }
 
-  /** An instance at the far end of it: then what is on the way may be looked for, and made where it is missing. */
+  /**
+   * Returns whether the client may register an instance somewhere below `path`. If so, it may also
+   * check for the ancestor nodes and create missing ones.
+   */
   mayRegisterBelow(identities: readonly string[], path: string): boolean {
     if (!isAboveInstances(path)) return false;
     const [root, place] = [rootAbove(path), shownPath(path)];
@@ -245,26 +268,30 @@ export class Rights {
     );
   }
 
-  /** Somebody with a role in that namespace. */
+  /** Returns whether the client has any role in the namespace. */
   isKnown(identities: readonly string[], root: string): boolean {
     return this.#standingOf(identities, root).length > 0;
   }
 
-  /** In whichever namespace. */
+  /** Returns whether the client has a role in at least one namespace. */
   isKnownSomewhere(identities: readonly string[]): boolean {
     if (this.isKnown(identities, ROOT)) return true;
     for (const root of this.#books.keys()) if (this.isKnown(identities, root)) return true;
     return false;
   }
 
-  /** Access lists of nodes do not bind him in the namespace of this path. */
+  /**
+   * Returns whether the client is an admin of the path's namespace, and therefore bypasses node
+   * ACLs there.
+   */
   isAdmin(identities: readonly string[], path: string): boolean {
     return this.#size > 0 && this.may(identities, 'admin', rootAbove(path));
   }
 
   /**
-   * For the audit: while there are no rules, what somebody has shown means nothing yet. Those of other namespaces do not count, or
-   * it would tell that there are some.
+   * Formats the actor for the audit log. The authenticated identity is included only if access
+   * control is in use. Rules of other namespaces are ignored, because the result would reveal that
+   * they exist.
    */
   sign(said: string, identities: readonly string[], root = ROOT): string {
     const isNeeded = this.#mode !== 'open' || this.#book(root).size > 0;
@@ -315,7 +342,10 @@ export class Rights {
     return standing;
   }
 
-  /** Whom nobody trusts any more is nobody. */
+  /**
+   * Returns false for a JWT identity whose issuer is no longer trusted. Such an identity has no
+   * roles.
+   */
   #isTrusted(identity: string): boolean {
     const [scheme, issuer = ''] = identity.split(':', 2);
     return scheme !== 'jwt' || this.has(ROOT, 'issuer', issuer);
@@ -338,7 +368,10 @@ function isForAll({ verb, path, isPrefix }: HeldGrant): boolean {
   return verb === 'admin' && path === ROOT && !isPrefix;
 }
 
-/** Says nothing of what is there: it follows from the question alone. */
+/**
+ * Formats a denial message from the request alone, so that it reveals nothing about the tree's
+ * contents.
+ */
 function lacking(identities: readonly string[], verb: Verb, path: string): string {
   return `${identities.at(-1) ?? ANYBODY} lacks "${grantText(verb, shownPath(path))}"`;
 }

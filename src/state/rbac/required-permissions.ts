@@ -1,7 +1,8 @@
 /**
- * What roles must allow for a change, by its kind (`commands/apply.ts`). It is asked before anything that the command names is
- * looked at: whoever lacks a grant is told the same whether that is there or not. Instances are the exception: whose they are
- * decides what is needed.
+ * The RBAC permissions that each kind of command requires (`commands/apply.ts`). They are checked
+ * before any node that the command names is looked up, so a client without the grant gets the same
+ * error whether or not the node exists. Instances are the exception, because their owner determines
+ * the required grant.
  */
 import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
 import { unreachable } from '../../lib/assert.js';
@@ -24,7 +25,7 @@ import { parentPath } from '../../model/path.js';
 import { refused, type Work } from '../apply-context.js';
 import { isAt } from '../commands/catalog.js';
 
-/** What takes one grant, whatever is there. */
+/** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
 export function needs<Body>(verb: Verb, placeOf: (body: Body, root: string) => string) {
   return (body: Body, work: Work) => lacking(work, verb, placeOf(body, work.root));
 }
@@ -35,7 +36,10 @@ export function strangerProblem(_: CommandBody, work: Work): Refused | undefined
     : lacking(work, 'read', fullPath(work.root, SERVICES_ROOT));
 }
 
-/** What outlives its session is nobody's own: leaving it takes an operator, and so does taking its place. */
+/**
+ * Authorizes a registration. A static instance outlives its session and has no owner, so creating
+ * or replacing one requires `operate`.
+ */
 export function registerProblem(body: Register, work: Work): Refused | undefined {
   const path = servicePath(body.service);
   if (body.isStatic) return lacking(work, 'operate', path);
@@ -45,7 +49,10 @@ export function registerProblem(body: Register, work: Work): Refused | undefined
     : refusal;
 }
 
-/** Whoever would be told that the id is in use is told so. */
+/**
+ * Returns whether the registration would replace a static instance. A request that would fail with
+ * ID_IN_USE anyway does not count, so it gets that error.
+ */
 function displacesStatic(body: Register, { state }: Work): boolean {
   const holder = state.nodes.get(instancePath(body.service, body.id));
   if (holder === undefined || holder.owner !== NO_SESSION) return false;
@@ -53,9 +60,11 @@ function displacesStatic(body: Register, { state }: Work): boolean {
 }
 
 /**
- * An operator acts in his own name, or whatever the claim is. The number of a claim proves nothing: all readers of the roll are
- * told it. Whoever may register learns nothing here: that an id is taken he hears when he wants it. All others are told the
- * same whether the instance is there or not.
+ * Authorizes updating or deregistering an instance. A request that names an actor or matches any
+ * incarnation is an operator action. Knowing the incarnation does not prove ownership, because
+ * every catalog reader receives it. A client that may register learns nothing new here, because
+ * registering would also reveal that the id is taken. All other clients get the same denial whether
+ * or not the instance exists.
  */
 export function claimProblem(body: Deregister | UpdateInstance, work: Work): Refused | undefined {
   const path = servicePath(body.service);
@@ -109,7 +118,10 @@ function checkProblem(path: string, work: Work): Refused | undefined {
     : refusal;
 }
 
-/** Clients of ZooKeeper register by making a node, and leave by deleting it. */
+/**
+ * Authorizes a node write. A `register` grant suffices for instance nodes, because ZooKeeper
+ * clients register by creating a node and deregister by deleting it.
+ */
 export function changeProblem(operation: TreeOperation, work: Work): Refused | undefined {
   const refusal = lacking(work, 'write', placeOf(operation));
   if (refusal === undefined) return undefined;
@@ -117,8 +129,8 @@ export function changeProblem(operation: TreeOperation, work: Work): Refused | u
 }
 
 /**
- * Whether the operation creates an empty ancestor of a path that the sender may write. Without
- * this, `write /locks/web` would be useless until somebody else has created `/locks`.
+ * Returns whether the operation creates an empty ancestor of a path that the sender may write.
+ * Without this, `write /locks/web` would be useless until another client had created `/locks`.
  */
 function createsAncestor(operation: TreeOperation, { state, envelope }: Work): boolean {
   if (operation.kind !== 'create') return false;
@@ -128,7 +140,10 @@ function createsAncestor(operation: TreeOperation, { state, envelope }: Work): b
   return isPlain && state.rights.mayWriteBelow(envelope.identities, path);
 }
 
-/** A numbered node stands beside the path that its name begins with, and may have any name there. */
+/**
+ * Returns the path to authorize. For a sequential create this is the parent, because the final name
+ * is not known and is a sibling of the given prefix.
+ */
 function placeOf(operation: TreeOperation): string {
   const { kind, path } = operation;
   return kind === 'create' && operation.sequential ? (parentPath(path) ?? path) : path;
@@ -138,7 +153,7 @@ function isRegistration(operation: TreeOperation, { state, envelope }: Work): bo
   const { path } = operation;
   const { identities } = envelope;
   if (operation.kind !== 'create') return state.isOwnInstance(envelope, path);
-  // One with a list of its own would be counted, and seen by nobody.
+  // Reject an instance with a custom ACL, which would be counted but invisible to callers.
   if (!operation.acl.every(isForAll)) return false;
   return isInstancePath(path)
     ? operation.nodeKind === 'ephemeral' &&
@@ -146,7 +161,10 @@ function isRegistration(operation: TreeOperation, { state, envelope }: Work): bo
     : isEmptyPlace(operation) && state.rights.mayRegisterBelow(identities, path);
 }
 
-/** Of a service, or of all of them: without settings. */
+/**
+ * Returns whether the operation creates a plain node without data, such as `/services` or a service
+ * node without settings.
+ */
 function isEmptyPlace({ sequential, data, nodeKind }: Create): boolean {
   const isPlain = nodeKind === 'persistent' || nodeKind === 'container';
   return isPlain && !sequential && data.length === 0;

@@ -1,7 +1,7 @@
 /**
- * What somebody may no longer have, by the rules as they are: a session whose owner has no role left, or instances that he may
- * not register any more. Whose it is follows from what he had proven when he last attached or registered, not from who
- * speaks for the session now.
+ * Determines what the current access rules revoke: sessions whose owner has no role left, and
+ * instances that the owner may no longer register. The owner is identified by the identities with
+ * which the session last attached or registered, not by the client that is attached now.
  */
 
 import type { RemoveRule, SetRule } from '../../model/command.js';
@@ -16,7 +16,7 @@ import type { TreeState } from '../tables.js';
 import type { Rights } from './policy.js';
 
 export interface Lost {
-  /** With all that it has. */
+  /** True if the whole session is revoked, including all its nodes. */
   readonly isSession: boolean;
   readonly nodes: readonly NodeRecord[];
 }
@@ -24,13 +24,18 @@ export interface Lost {
 const NOTHING: Lost = { isSession: false, nodes: [] };
 
 const TOKEN = 'token:';
-/** The time of a preview, which shows what a rule changes and not what expires. */
+/**
+ * The time used for previews, so that they show only the effect of the rule change and not of token
+ * expiry.
+ */
 const BEFORE_ANY_EXPIRY = 0;
 
-/** `time`: milliseconds since 1970. */
+/**
+ * Returns the parts of a session that the policy no longer allows. `time` is in Unix milliseconds.
+ */
 export function lostBy(session: SessionRecord, rights: Rights, time: number): Lost {
   const { identities, namespace, ephemerals } = session;
-  // Nobody has said who he is: then nobody has made anything in it.
+  // A session without recorded identities has not created any nodes.
   if (rights.mode !== 'enforce' || identities.length === 0) return NOTHING;
   // Other sessions have a connection, which is closed when its token is no longer valid.
   const isConnectionless = session.keeping !== undefined || isTtlSessionName(session.secretHash);
@@ -45,8 +50,8 @@ export function lostBy(session: SessionRecord, rights: Rights, time: number): Lo
 }
 
 /**
- * Whether one of the identities, which were authenticated at `revision`, is a token that has since
- * been revoked or replaced without a transition period, or has expired by `time`.
+ * Returns whether one of the identities, which were authenticated at `revision`, is a token that
+ * has since been revoked or replaced without an overlap period, or has expired by `time`.
  */
 export function hasInvalidToken(
   { identities, revision }: { readonly identities: readonly string[]; readonly revision: number },
@@ -61,7 +66,10 @@ export function hasInvalidToken(
   return identities.some(isRevoked) || rights.hasExpiredToken(identities, time);
 }
 
-/** Whoever may write there could have made it, too. */
+/**
+ * Returns whether the owner may keep an instance. A `write` grant also suffices, because it allows
+ * creating the node directly.
+ */
 export function mayKeep(path: string, identities: readonly string[], rights: Rights): boolean {
   return rights.may(identities, 'register', path) || rights.may(identities, 'write', path);
 }
@@ -80,24 +88,28 @@ export function* reviewsOf({ sessions, rights }: TreeState, time: number): Itera
 
 export type RuleChange = SetRule | RemoveRule;
 
-/** Instances of a service that would leave, of those that it has. */
+/** The number of instances of a service that a rule change would deregister, out of its total. */
 export interface ServiceLoss {
-  /** One of another namespace than the default has that in front: "staging/web". */
+  /**
+   * The service name. Outside the default namespace it is prefixed with its namespace, as in
+   * "staging/web".
+   */
   readonly service: string;
   readonly instances: number;
   readonly leaving: number;
 }
 
-/** What a change of the rules would take off the roll, told before it is made. */
+/** Previews which instances a rule change would deregister, without applying it. */
 export function previewRule(state: TreeState, root: string, change: RuleChange): ServiceLoss[] {
   const after = rightsAfter(state, root, change);
   const leaving = new Map<NodeRecord, number>();
   for (const session of state.sessions.values()) {
-    // Rules of one namespace say nothing of others, and its admin may ask as often as he likes.
+    // Skip other namespaces: a namespace's rules do not affect them, and its admin can request
+    // previews without limit.
     if (root !== ROOT && rootOf(session.namespace) !== root) continue;
     const { nodes } = lostBy(session, after, BEFORE_ANY_EXPIRY);
     if (nodes.length === 0) continue;
-    // They leave already, whatever becomes of this change.
+    // Exclude instances that are revoked regardless of this change.
     const gone = new Set(lostBy(session, state.rights, BEFORE_ANY_EXPIRY).nodes);
     for (const node of nodes)
       if (isInstance(node) && !gone.has(node))
@@ -116,7 +128,7 @@ function rightsAfter(state: TreeState, root: string, change: RuleChange): Rights
     return state.rights.changed(root, what, name);
   }
   const meant = ruleMeant(change, { root, state });
-  // It would be refused, and change nothing.
+  // The change would be rejected and have no effect.
   if ('type' in meant) return state.rights;
   return state.rights.changed(root, meant.rule.kind, meant.name, meant.rule);
 }

@@ -1,23 +1,33 @@
 /**
- * Reads every table of a LevelDB directory before LevelDB does, since LevelDB itself checks no checksum of
- * a table, and ends the process where an index or a block is not what it wrote. Every byte of a table is
- * covered, the footer by having to agree with the rest. Others get a turn after each piece.
+ * Verifies the checksums of every table in a LevelDB directory before LevelDB opens it. LevelDB
+ * itself checks no table checksums, and crashes the process on a corrupt index or block. Every byte
+ * of a table is covered; the footer has no checksum, so it is checked for consistency with the
+ * rest. Yields to the event loop after each chunk.
  */
 import { ByteReader, DecodeError } from '../../codec/byte-buffer.js';
 import type { Disk, DiskFile } from '../../lib/environment.js';
 import { createFileDisk } from '../file-disk.js';
 import { StateDamage } from '../state-database.js';
 
-/** Summed at a time: a fraction of a millisecond. */
+/**
+ * Number of bytes to checksum before yielding to the event loop (a fraction of a millisecond of
+ * work).
+ */
 const SLICE_BYTES = 256 * 1024;
 const CURRENT_FILE = 'CURRENT';
 const CURRENT_BYTES_MAX = 64;
 const MANIFEST_NAME = /^(MANIFEST-\d+)\n$/;
 const PLAIN = 0;
-/** What stands there before the first version that writes plain blocks; only its checksum can be verified. */
+/**
+ * Type of the compressed blocks written by versions that had not yet disabled compression. Only
+ * their checksum can be verified.
+ */
 const SNAPPY = 1;
 
-/** Throws `StateDamage`, which names the file and the place. */
+/**
+ * Verifies the manifest and all tables in a LevelDB directory. Throws `StateDamage` with the file
+ * name and the offset of the corruption.
+ */
 export async function verifyLevelFiles(directory: string): Promise<void> {
   const disk = createFileDisk(directory);
   const manifest = await reading(disk, CURRENT_FILE, readCurrent);
@@ -45,7 +55,10 @@ async function reading<T>(
   }
 }
 
-/** The one file without a checksum: LevelDB follows whatever name it says. */
+/**
+ * Returns the manifest name from the CURRENT file. This is the only file without a checksum, and
+ * LevelDB opens whatever name it contains.
+ */
 async function readCurrent(file: DiskFile): Promise<string> {
   const text = Buffer.from(await file.read(0, CURRENT_BYTES_MAX)).toString('latin1');
   const name = MANIFEST_NAME.exec(text)?.[1];
@@ -76,7 +89,7 @@ async function verifyTable(file: DiskFile, bytes: number): Promise<void> {
   for (const blocks of slices(all, footer.index.offset)) await verifyBlocks(file, blocks);
 }
 
-/** Verified; nothing when it is compressed. */
+/** Reads a block and verifies its checksum. Returns `undefined` if the block is compressed. */
 async function readBlock(file: DiskFile, block: Block): Promise<Uint8Array | undefined> {
   const stored = await file.read(block.offset, block.bytes + TRAILER_BYTES);
   const type = await verifyBlock(stored, block);
@@ -88,7 +101,10 @@ function* chain(first: Iterable<Block>, second: Iterable<Block>): Generator<Bloc
   yield* second;
 }
 
-/** What is read at once: as many as fit, or one that is larger. They leave no room up to `end`. */
+/**
+ * Groups consecutive blocks into reads of at most `SLICE_BYTES`; a larger block is read alone.
+ * Throws if the blocks leave a gap or extend past `end`.
+ */
 function* slices(blocks: Iterable<Block>, end: number): Generator<readonly Block[]> {
   let slice: Block[] = [];
   let at = 0;
@@ -113,7 +129,7 @@ async function verifyBlocks(file: DiskFile, blocks: readonly Block[]): Promise<v
   }
 }
 
-/** Answers its type. */
+/** Verifies the checksum of a block and returns its compression type. */
 async function verifyBlock(stored: Uint8Array, { offset, bytes }: Block): Promise<number> {
   const sum = await sumOf(stored.subarray(0, bytes + 1));
   const trailer = Buffer.from(stored.buffer, stored.byteOffset + bytes, TRAILER_BYTES);
@@ -137,13 +153,13 @@ function othersTurn(): Promise<void> {
 }
 
 export const FOOTER_BYTES = 48;
-/** One byte of type, and the checksum of the content and the type. */
+/** Size of a block trailer: one type byte, then the checksum of the content and the type. */
 const TRAILER_BYTES = 5;
 
 const MAGIC_OFFSET = 40;
 const MAGIC = [0x8b80fb57, 0xdb477524] as const;
 
-/** A block without its trailer. */
+/** Offset and size of a block in a table file, excluding its trailer. */
 interface Block {
   readonly offset: number;
   readonly bytes: number;
@@ -155,15 +171,21 @@ interface Footer {
 }
 
 /**
- * Where things stand in a sorted table of LevelDB: blocks one behind the other, each with a trailer of type and
- * checksum; first rows, then what the metaindex lists, the metaindex, the index, and a footer that finds these two.
- * It reads bytes that were verified, except the footer, which carries no checksum.
+ * Returns the offset just past a block and its trailer.
+ *
+ * A LevelDB sorted table consists of consecutive blocks, each followed by a trailer (type and
+ * checksum): the data blocks, the meta blocks listed in the metaindex, the metaindex, the index,
+ * and a footer that locates the last two. The parsers below read only verified bytes, except for
+ * the footer, which has no checksum.
  */
 function endOf(block: Block): number {
   return block.offset + block.bytes + TRAILER_BYTES;
 }
 
-/** `start`: where the footer begins, which is where the blocks end. Throws `DecodeError`. */
+/**
+ * Parses a table footer. `start` is the footer's offset in the file, which is where the blocks end.
+ * Throws `DecodeError`.
+ */
 export function readFooter(footer: Uint8Array, start: number): Footer {
   const magic = new ByteReader(footer, MAGIC_OFFSET);
   if (magic.u32() !== MAGIC[0] || magic.u32() !== MAGIC[1]) magic.fail('the footer is damaged');
@@ -179,11 +201,11 @@ function readBlockPlace(reader: ByteReader): Block {
   return { offset: reader.varint(), bytes: reader.varint() };
 }
 
-/** What an index or a metaindex points to. Throws `DecodeError`. */
+/** Yields the block handles listed in an index or metaindex block. Throws `DecodeError`. */
 export function* blocksIn(content: Uint8Array): Generator<Block> {
   const reader = new ByteReader(content, 0, rowsEnd(content));
   while (reader.remaining > 0) {
-    reader.varint(); // Shared with the key before.
+    reader.varint(); // Length of the prefix shared with the previous key.
     const keyBytes = reader.varint();
     const valueBytes = reader.varint();
     reader.raw(keyBytes);
@@ -192,7 +214,10 @@ export function* blocksIn(content: Uint8Array): Generator<Block> {
   }
 }
 
-/** Behind the rows come the places where keys stand in full, and their count. */
+/**
+ * Returns the offset at which a block's entries end. They are followed by the restart points
+ * (offsets of uncompressed keys) and their count.
+ */
 function rowsEnd(content: Uint8Array): number {
   const reader = new ByteReader(content);
   reader.raw(Math.max(0, content.length - 4));
@@ -200,7 +225,7 @@ function rowsEnd(content: Uint8Array): number {
   return end < 0 ? reader.fail('an index is damaged') : end;
 }
 
-/** A log is read in blocks; no piece of a record crosses their borders. */
+/** Block size of LevelDB's log format. A record fragment never crosses a block boundary. */
 export const LOG_BLOCK_BYTES = 32 * 1024;
 
 const HEADER_BYTES = 7;
@@ -222,16 +247,20 @@ interface Piece {
 }
 
 /**
- * Which tables a LevelDB directory consists of, by its manifest: a log of edits, of which the last may be
- * torn. It takes the log for what LevelDB takes it for, so that what is verified is what will be read; a
- * table that a crash left behind is no part of the state and may be half written.
+ * Parses a LevelDB manifest to find the live tables. The manifest is a log of version edits, the
+ * last of which may be torn. It is interpreted exactly as LevelDB does, so that the verified tables
+ * are the ones LevelDB will read. A table left behind by a crash is not part of the state and may
+ * be partly written.
  */
 export class Manifest {
-  /** Length of each table by its number. */
+  /** Size in bytes of each live table, by file number. */
   readonly tables = new Map<number, number>();
   #begun: Uint8Array[] | undefined;
 
-  /** The next block; only the last is shorter than the others. Throws `DecodeError`. */
+  /**
+   * Parses the next block of the manifest. Only the last block may be shorter than
+   * `LOG_BLOCK_BYTES`. Throws `DecodeError`.
+   */
   add(block: Uint8Array): void {
     for (const piece of piecesOf(block)) {
       const record = this.#complete(piece);
@@ -260,7 +289,8 @@ export class Manifest {
       else if (tag === EDIT.deletedFile) this.tables.delete(readDeletedFile(edit));
       else skip(edit, tag);
     }
-    // A table that moves to another level is deleted and added by one edit, in either order.
+    // Apply additions last: one edit both deletes and adds a table that moves to another level, in
+    // either order.
     for (const [number, bytes] of added) this.tables.set(number, bytes);
   }
 }
@@ -273,9 +303,9 @@ function* piecesOf(block: Uint8Array): Generator<Piece> {
     const start = reader.offset + 2;
     const length = reader.u8() | (reader.u8() << 8);
     const type = reader.u8();
-    // Room that was made and not written to.
+    // The rest of the block is preallocated space that was never written.
     if (type === PIECE.fill && length === 0) return;
-    // A torn end.
+    // The last record is torn (partly written), so ignore it.
     if (length > reader.remaining && isLast) return;
     const payload = reader.raw(length);
     const sum = crc32c(block.subarray(start, reader.offset));
@@ -285,16 +315,16 @@ function* piecesOf(block: Uint8Array): Generator<Piece> {
 }
 
 function readNewFile(edit: ByteReader): [number, number] {
-  edit.varint(); // The level.
+  edit.varint(); // Skip the table's level.
   const number = edit.varint();
   const bytes = edit.varint();
-  edit.block(); // The first key, and the last.
+  edit.block(); // Skip the table's smallest and largest key.
   edit.block();
   return [number, bytes];
 }
 
 function readDeletedFile(edit: ByteReader): number {
-  edit.varint(); // The level.
+  edit.varint(); // Skip the table's level.
   return edit.varint();
 }
 
@@ -310,7 +340,7 @@ function skip(edit: ByteReader, tag: number): void {
       edit.varint();
       return;
     case EDIT.compactPointer:
-      edit.varint(); // The level.
+      edit.varint(); // Skip the compaction level.
       edit.block();
       return;
     default:
@@ -319,13 +349,16 @@ function skip(edit: ByteReader, tag: number): void {
 }
 
 /**
- * CRC-32C (Castagnoli), which LevelDB's files carry; Node has the other polynomial only. Four bytes at a
- * step: a gigabyte takes about a second.
+ * Polynomial of CRC-32C (Castagnoli), the checksum in LevelDB's files. Node provides only CRC-32
+ * (IEEE). This implementation processes four bytes per step, about one gigabyte per second.
  */
 const POLYNOMIAL = 0x82f63b78;
 const TABLES = makeTables();
 
-/** Row k says what a byte makes of the sum when k more bytes follow in the same step. */
+/**
+ * Builds the slicing-by-4 lookup tables. Row k gives a byte's contribution to the CRC when k more
+ * bytes follow it in the same step.
+ */
 function makeTables(): Int32Array {
   const tables = new Int32Array(4 * 256);
   for (let byte = 0; byte < 256; byte++) {
@@ -340,7 +373,10 @@ function makeTables(): Int32Array {
   return tables;
 }
 
-/** `before`: the sum of what stands in front of these bytes. */
+/**
+ * Computes the CRC-32C of `bytes`. To checksum incrementally, pass the CRC of the preceding bytes
+ * as `initialCrc`.
+ */
 export function crc32c(bytes: Uint8Array, before = 0): number {
   const stepsEnd = bytes.length & ~3;
   let sum = ~before;
@@ -359,7 +395,10 @@ export function crc32c(bytes: Uint8Array, before = 0): number {
 
 const MASK_DELTA = 0xa282ead8;
 
-/** LevelDB stores checksums in this form: a CRC over data that contains its own CRC would detect fewer errors. */
+/**
+ * Masks a CRC the way LevelDB stores it. A CRC over data that contains its own unmasked CRC would
+ * detect fewer errors.
+ */
 export function masked(sum: number): number {
   return (((sum >>> 15) | (sum << 17)) + MASK_DELTA) >>> 0;
 }

@@ -1,6 +1,7 @@
 /**
- * What a frame holds: operations on the log, applied in order. The first frame of every segment is its
- * preamble, which repeats all that older segments said and a reader still needs, so that they can go.
+ * Operations stored in the frames of the write-ahead log (WAL), applied in order. The first frame
+ * of each segment is a preamble. It repeats everything a reader still needs from older segments, so
+ * that those can be deleted.
  */
 import { type ByteReader, type ByteWriter, decodeWith } from '../../codec/byte-buffer.js';
 import { encodeRun, readRun, readSnapshotMeta, writeSnapshotMeta } from '../../codec/log-batch.js';
@@ -21,13 +22,15 @@ import type { Run, SnapshotMeta } from '../../model/raft-log.js';
 export const LOG_FORMAT_VERSION = 1;
 const TEXT_BYTES_MAX = 256;
 
-/** Where the log stood when a segment began. */
+/** The position of the log at the start of a segment. */
 export interface LogPosition {
   readonly lastIndex: Index;
-  /** 0: not known any more, after a truncation into segments that are gone. */
+  /** Term of the last entry, or 0 if it is unknown after a truncation into deleted segments. */
   readonly lastTerm: Term;
   readonly base: SnapshotMeta;
-  /** The checkpoint directory that a base from an installed snapshot needs. */
+  /**
+   * The checkpoint directory that the log depends on, if its base comes from an installed snapshot.
+   */
   readonly checkpoint: string | undefined;
 }
 
@@ -35,7 +38,10 @@ export interface Preamble {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly number: number;
-  /** Random and never sent anywhere: makes frames of this segment unforgeable. */
+  /**
+   * Random checksum seed that never leaves the member, so that clients cannot forge frames of this
+   * segment.
+   */
   readonly seed: number;
   readonly position: LogPosition;
 }
@@ -49,10 +55,10 @@ export type Operation =
       readonly type: 'reset';
       readonly base: SnapshotMeta;
       readonly checkpoint: string;
-      /** The log held the base's entry, so what follows it stays. */
+      /** True if the log contained the snapshot's last entry, so the entries after it are kept. */
       readonly keep: boolean;
     }
-  /** The segment is full and the next one is durable. */
+  /** Marks the segment as full. Written only once the next segment is durable. */
   | { readonly type: 'seal' };
 
 const KINDS: readonly Operation['type'][] = [
@@ -91,7 +97,7 @@ export function writeOperation(operation: Operation, writer: ByteWriter): void {
   }
 }
 
-/** `undefined` when the payload is not a list of operations. */
+/** Decodes the payload of a frame. Returns `undefined` if it is not a valid list of operations. */
 export function decodeOperations(payload: Uint8Array): Operation[] | undefined {
   return decodeWith(payload, (reader) => {
     const operations: Operation[] = [];
@@ -156,10 +162,12 @@ interface Span {
 }
 
 /**
- * Which entries the log holds, by index and term, without their bytes: kept by the writer to refuse a
- * write that makes no sense, and by recovery to find one. Operations that do not fit are answered with
- * the reason and change nothing.
- * Invariant: base.index ≤ lastIndex; spans are consecutive, terms in them rise, the last ends at lastIndex.
+ * Tracks the indexes and terms of the entries in the log, without their payloads. The writer uses
+ * it to reject inconsistent writes, and recovery uses it to detect them. An invalid operation
+ * changes nothing and returns the reason.
+ *
+ * Invariant: base.index ≤ lastIndex; spans are consecutive, their terms increase, and the last span
+ * ends at lastIndex.
  */
 export class LogExtent {
   #spans: Span[] = [];
@@ -186,17 +194,26 @@ export class LogExtent {
     };
   }
 
-  /** All entries behind the base are at hand: a log that was opened in its middle may lack some. */
+  /**
+   * True if all entries after the base are available. Some may be missing if replay started from a
+   * later segment.
+   */
   get isWhole(): boolean {
     return this.#floor <= this.#base.index + 1;
   }
 
-  /** The entry that a snapshot ends with is in this log, so what follows it continues the snapshot. */
+  /**
+   * Returns true if the log contains the last entry of the snapshot `base`, so that the following
+   * entries continue the snapshot.
+   */
   holds(base: SnapshotMeta): boolean {
     return base.index <= this.#lastIndex && this.#termAt(base.index) === base.term;
   }
 
-  /** `undefined`, or why the operation does not fit. */
+  /**
+   * Applies an operation. Returns `undefined` on success, or the reason why the operation is
+   * inconsistent with the log.
+   */
   apply(operation: Operation): string | undefined {
     switch (operation.type) {
       case 'truncate':
@@ -267,7 +284,7 @@ export class LogExtent {
     return undefined;
   }
 
-  /** A segment that follows another repeats where that one ended. */
+  /** Checks that a segment's preamble matches the position at which the previous segment ended. */
   #continueFrom(position: LogPosition): string | undefined {
     if (position.lastIndex !== this.#lastIndex) return 'a segment does not continue the one before';
     if (position.base.index !== this.#base.index) return 'a segment has another base';
@@ -286,8 +303,9 @@ export class LogExtent {
 }
 
 /**
- * The log as its operations leave it: applies them in order and keeps the runs that are still live. Pure; an
- * operation that does not fit what came before is damage, and the reason is the answer.
+ * Rebuilds the log by replaying its operations in order, keeping the log batches that are still
+ * live. Performs no I/O. An operation that is inconsistent with the earlier ones indicates
+ * corruption, and `apply` returns the reason.
  */
 export class LogReplay {
   readonly extent: LogExtent;
@@ -306,7 +324,10 @@ export class LogReplay {
     return undefined;
   }
 
-  /** The runs behind the base, the first one cut to begin there. */
+  /**
+   * Returns and clears the log batches after the base. The first batch is trimmed to start right
+   * after the base.
+   */
   takeRuns(): Run[] {
     const first = this.extent.position.base.index + 1;
     const runs = this.#runs.filter((run) => run.first + run.count > first);
@@ -326,7 +347,10 @@ export class LogReplay {
   }
 }
 
-/** Entries `start` (inclusive) to `end` of a run, as a run of their own over the same bytes. */
+/**
+ * Returns entries `start` (inclusive) to `end` (exclusive) of a log batch as a new batch that
+ * shares the same bytes.
+ */
 function sliceRun(run: Run, start: number, end: number): Run {
   const from = run.offsets[start]!;
   return {

@@ -1,6 +1,7 @@
 /**
- * Opens the log as the last process left it: reads the segments, cuts a torn tail, and hands the last one
- * over for writing. Damage is never cut: it ends in quarantine, with the files set aside and an empty log.
+ * Crash recovery of the write-ahead log: reads the segments, truncates a torn tail, and opens the
+ * last segment for writing. Corruption is never truncated. It puts the member in quarantine, with
+ * the segment files moved aside and an empty log.
  */
 
 import type { Disk, Random } from '../../lib/environment.js';
@@ -31,7 +32,10 @@ import {
   segmentName,
 } from './segment.js';
 
-/** Says that there is a log: without it, missing segments would look like a fresh start. */
+/**
+ * Marker file that records that a log exists. Without it, lost segments would look like a first
+ * start.
+ */
 const MARKER_FILE = 'log.json';
 
 interface RecoveryOptions {
@@ -120,9 +124,10 @@ async function removeUnfinished(disk: Disk, number: number): Promise<void> {
 }
 
 /**
- * A crash between the two steps of a change of segments leaves the former without its seal. Left so, nobody would
- * miss the latter if the disk lost it, nor the votes that it holds. Only once the latter is known durable: the
- * process that made it may have died before its sync.
+ * Seals the previous segment if a crash between the two steps of a segment rotation left it
+ * unsealed. Without the seal, a loss of the newest segment, and of the votes in it, would go
+ * undetected. Call this only once the newest segment is known to be durable, because the process
+ * that created it may have died before its fsync.
  */
 async function sealFormer(
   disk: Disk,
@@ -138,8 +143,9 @@ async function sealFormer(
 }
 
 /**
- * The last frame is written again: it is the only one not known durable, and a sync that failed before
- * would have left pages that look clean and never reached the disk. Nor is the file's name known durable.
+ * Opens the last segment for appending and rewrites its last frame. That frame is the only one not
+ * known to be durable: an earlier failed fsync can leave pages that look clean but never reached
+ * the disk. The directory is synced too, because the file name may not be durable either.
  */
 async function openTail(
   disk: Disk,
@@ -183,7 +189,10 @@ async function writeMarker(disk: Disk): Promise<void> {
   await writeStoredJson(disk, MARKER_FILE, { formatVersion: LOG_FORMAT_VERSION });
 }
 
-/** Durable in this order: the record, the files set aside, the new log; each step may be repeated. */
+/**
+ * Quarantines a corrupt log. Persists the quarantine record, moves the segments aside and creates a
+ * new log, in that order. Each step is safe to repeat after a crash.
+ */
 async function beginQuarantine(
   disk: Disk,
   options: RecoveryOptions,
@@ -219,7 +228,10 @@ async function salvage(
 export interface ClosedSegment {
   readonly number: number;
   readonly bytes: number;
-  /** Where the log ended with it: it may go once the base has come so far. */
+  /**
+   * Last log index at the end of this segment. The segment can be deleted once the log base reaches
+   * this index.
+   */
   readonly lastIndex: Index;
 }
 
@@ -239,7 +251,10 @@ interface Damage {
   readonly numbers: readonly number[];
 }
 
-/** Older segments in front of a gap were about to be removed, if those behind it say all there is. */
+/**
+ * Loads and replays the newest contiguous segments. Older segments before a gap are ignored as
+ * leftovers of an interrupted deletion, provided that the newer ones contain the complete log.
+ */
 async function loadSegments(
   disk: Disk,
   numbers: readonly number[],
@@ -263,7 +278,10 @@ function newestWithoutGap(numbers: readonly number[]): readonly number[] {
   return numbers.slice(Math.max(0, start));
 }
 
-/** All of it or nothing: what ends early would look like a write that was cut short. */
+/**
+ * Reads a whole segment file. Throws on a short read, which would otherwise be mistaken for a torn
+ * write.
+ */
 async function readSegment(disk: Disk, number: number): Promise<Uint8Array> {
   const name = segmentName(number);
   return withFile(await disk.open(name, 'existing'), async (file) => {
@@ -275,8 +293,8 @@ async function readSegment(disk: Disk, number: number): Promise<Uint8Array> {
 }
 
 /**
- * Reads the segments of a log one after the other and replays them. It decides what a whole log is: which
- * segments belong to it, that each continues the one before, and that none is missing.
+ * Replays log segments in order and checks that the log is complete: it decides which segments
+ * belong to the log, and verifies that each continues the previous one and that none is missing.
  */
 class Loader implements Loaded {
   readonly segments: LoadedSegment[] = [];
@@ -319,7 +337,10 @@ class Loader implements Loaded {
     return undefined;
   }
 
-  /** A crash while a segment was made leaves one without a whole preamble, and the one before unsealed. */
+  /**
+   * Checks whether a missing preamble is explained by a crash during segment creation, which also
+   * leaves the previous segment unsealed.
+   */
   #checkUnfinished(last: Scan | undefined): string | undefined {
     const mayBe = last === undefined ? this.#mayBeFresh : !last.sealed;
     if (!mayBe) return 'the preamble is missing';
@@ -340,19 +361,24 @@ const FILE = 'quarantine.json';
 const ASIDE = 'damaged-';
 
 /**
- * A member whose log or state is no good is in quarantine: this record outlives restarts, keeps what could
- * be saved of the hard state, and says which segments are evidence only. They are set aside; those of an
- * earlier quarantine go when the next one begins. It ends only by `liftQuarantine`, when the caller has
- * refetched what was lost.
+ * Persistent record that a member is in quarantine because its log or state is corrupt. It survives
+ * restarts, keeps the salvaged Raft hard state, and marks the segments that are kept only for
+ * diagnosis. Those segments are moved aside, and are deleted when the next quarantine begins. Only
+ * `liftQuarantine` ends a quarantine, once the caller has refetched the lost data.
  */
 interface Quarantine {
   readonly reason: string;
   readonly hardState: HardState;
-  /** False: a vote may have been lost, so this member may never vote again under its id. */
+  /**
+   * False if a vote may have been lost. The member must then never vote again under its current ID.
+   */
   readonly hardStateIntact: boolean;
-  /** Segments below are set aside. */
+  /** Number of the first valid segment. Segments with lower numbers are moved aside. */
   readonly firstSegment: number;
-  /** The state is no good either: the next opening sets it aside, then takes this back. */
+  /**
+   * True if the state is corrupt too. The next time the storage is opened, it moves the state aside
+   * and clears this flag.
+   */
   readonly startsOver: boolean;
 }
 
@@ -362,7 +388,10 @@ const NO_HARD_STATE: HardState = {
   commitIndex: NO_INDEX,
 };
 
-/** An unreadable record still means quarantine: with nothing saved, and all present segments suspect. */
+/**
+ * Reads the quarantine record. An unreadable record still means quarantine, with no salvaged hard
+ * state and all existing segments treated as corrupt.
+ */
 export async function readQuarantine(
   disk: Disk,
   nextSegment: number,
@@ -400,7 +429,10 @@ function parseQuarantine(value: unknown): Quarantine | undefined {
   return { reason, hardState, hardStateIntact: intact === 1, firstSegment, startsOver };
 }
 
-/** The first record of a quarantine drops what an earlier one had set aside. */
+/**
+ * Persists the quarantine record. The first write of a new quarantine deletes the segments that an
+ * earlier quarantine moved aside.
+ */
 export async function writeQuarantine(disk: Disk, quarantine: Quarantine): Promise<void> {
   if (!(await disk.exists(FILE))) await dropSetAside(disk);
   const { reason, hardState, firstSegment } = quarantine;
@@ -414,7 +446,10 @@ export function removeQuarantine(disk: Disk): Promise<void> {
   return removeStoredJson(disk, FILE);
 }
 
-/** May be repeated after a crash in the middle. */
+/**
+ * Renames all segments below `firstSegment` with the `damaged-` prefix. Safe to repeat after a
+ * crash.
+ */
 async function setAside(disk: Disk, firstSegment: number): Promise<void> {
   let changed = false;
   for (const name of await disk.list()) {

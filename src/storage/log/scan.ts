@@ -1,8 +1,8 @@
 /**
- * Reads one segment and says what it is: sound up to its end, torn there (a write that was never
- * acknowledged: the file is shorter than the frame, or a sector of it was never written), or damaged. Pure.
- * A frame that is wrong in any other way, or that has a valid frame behind it, is damage: each frame was
- * written only after the one before it was durable.
+ * Scans one log segment and classifies it as intact, torn or corrupt. Performs no I/O. A torn
+ * segment ends in a write that was never acknowledged: the file is shorter than the frame, or a
+ * sector of the frame was never written. Any other invalid frame, or one followed by a valid frame,
+ * is corruption, because each frame is written only after the previous one is durable.
  */
 import type { HardState } from '../../model/raft-log.js';
 import { decodeOperations, type Operation, type Preamble } from './operation.js';
@@ -26,14 +26,17 @@ export type Verdict =
   | { readonly type: 'damaged'; readonly reason: string };
 
 export interface Scan {
-  /** Missing when not even the first frame is whole. */
+  /** The segment's preamble, or `undefined` if even the first frame is incomplete. */
   readonly preamble: Preamble | undefined;
-  /** Checksum of the frame before the preamble, in the segment before. */
+  /** Checksum of the frame that precedes the preamble, in the previous segment. */
   readonly previous: number;
   readonly operations: readonly Operation[];
   readonly hardState: HardState | undefined;
   readonly sealed: boolean;
-  /** Where the sound part ends; a seal is left out of `previous`, as it is no link of the chain. */
+  /**
+   * The end of the valid part of the segment. Its `previous` skips a seal frame, which is not part
+   * of the checksum chain.
+   */
   readonly tail: SegmentTail;
   readonly lastFrame: { readonly offset: number; readonly bytes: number };
   readonly verdict: Verdict;
@@ -49,9 +52,11 @@ export function scanSegment(bytes: Uint8Array, expected: ScanExpectation): Scan 
 }
 
 /**
- * The newest hard state in a segment, damaged or not. `intact`: no newer vote can be lost, since nothing was
- * written behind it, nothing stands behind it that is older (it was written to a wrong place, and others may
- * have been too), and it is no seal, which says that there is another segment.
+ * Returns the newest Raft hard state in a segment, even if the segment is corrupt. `intact` is true
+ * if no newer vote can have been lost, which requires that:
+ * - nothing was written after its frame;
+ * - no older frame follows it (that would be a misdirected write, and there may be more);
+ * - its frame is not a seal, which would mean that a newer segment exists.
  */
 export function salvageHardState(
   bytes: Uint8Array,
@@ -136,7 +141,10 @@ class Scanner {
     };
   }
 
-  /** `undefined` when there was a good frame. */
+  /**
+   * Reads the next frame. Returns `undefined` if it is valid, or else the verdict that ends the
+   * scan.
+   */
   #readFrame(): Verdict | undefined {
     const header = readHeader(this.#bytes, this.#offset, this.#seed);
     if (header === 'fill') return this.#judgeEnd();
@@ -182,7 +190,10 @@ class Scanner {
     return undefined;
   }
 
-  /** Nothing was written here, unless a frame behind says that something must have been. */
+  /**
+   * Classifies a zero-filled sector: it is the end of the written data, unless a later frame shows
+   * that a frame is missing here.
+   */
   #judgeEnd(): Verdict {
     if (this.#hasFrameFrom(this.#offset + SECTOR_BYTES)) {
       return damaged(`frame missing at ${this.#offset}`);
@@ -202,7 +213,10 @@ class Scanner {
     return { type: 'torn', cutBytes: usedBytes(this.#bytes) - this.#offset };
   }
 
-  /** The frame that should be here, or a later one. */
+  /**
+   * Returns true if the expected frame, or a later one, has a valid header at or after offset
+   * `start`.
+   */
   #hasFrameFrom(start: number): boolean {
     if (this.#preamble === undefined) return false;
     for (let at = start; at + FRAME_HEADER_BYTES <= this.#bytes.length; at += SECTOR_BYTES) {

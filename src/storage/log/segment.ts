@@ -1,7 +1,8 @@
 /**
- * One file of the log, written front to back and never again: a preamble, then frames. Space is claimed
- * ahead by writing zeros (so that most syncs change no metadata); zeros are *fill*, and so is whatever
- * lies behind the end of the file. Segments are numbered without gaps and never recycled.
+ * A segment is one append-only file of the write-ahead log: a preamble followed by frames. Space is
+ * preallocated by writing zeros, so that most syncs change no file metadata. Zeros, and anything
+ * past the end of the file, are called *fill*. Segments are numbered without gaps and are never
+ * recycled.
  */
 
 import { crc32 } from 'node:zlib';
@@ -12,7 +13,10 @@ import { asIndex, asMemberId, asTerm, type ClusterId, type MemberId } from '../.
 import type { HardState } from '../../model/raft-log.js';
 import { type LogPosition, type Preamble, writeOperation } from './operation.js';
 
-/** Seals preambles, which bring the seed of all later frames. */
+/**
+ * Fixed checksum seed for preamble frames. Each preamble contains the seed for the later frames of
+ * its segment.
+ */
 export const PREAMBLE_SEED = 0x726f6c6c;
 
 export interface LogOwner {
@@ -29,7 +33,7 @@ interface SegmentBegin {
   readonly hardState: HardState;
 }
 
-/** Where writing goes on in a segment. */
+/** The state needed to continue appending to a segment. */
 export interface SegmentTail {
   readonly number: number;
   readonly seed: number;
@@ -78,12 +82,15 @@ export class SegmentWriter {
     return this.#end;
   }
 
-  /** What the next segment names as the frame before it. */
+  /** Checksum of the last frame, which the next segment's preamble records as its predecessor. */
   get previous(): number {
     return this.#previous;
   }
 
-  /** One write, durable when it resolves. The writer holds a frame begun with `beginFrame`. */
+  /**
+   * Appends one frame in a single write, which is durable when the promise resolves. `writer` must
+   * hold a frame started with `beginFrame`.
+   */
   async append(writer: ByteWriter, hardState: HardState): Promise<void> {
     const { bytes, checksum } = this.#finish(writer, hardState);
     const end = this.#end + bytes.length;
@@ -94,7 +101,10 @@ export class SegmentWriter {
     this.#end = end;
   }
 
-  /** The last frame: says that another segment follows, which must be durable by then. */
+  /**
+   * Appends the final frame, which records that another segment follows. That segment must already
+   * be durable.
+   */
   seal(hardState: HardState): Promise<void> {
     const writer = new ByteWriter();
     beginFrame(writer);
@@ -117,7 +127,9 @@ export class SegmentWriter {
   }
 }
 
-/** A new segment, with its name durable: from here on it may hold what others rely on. */
+/**
+ * Creates a segment and syncs its directory entry, so that it can safely hold acknowledged data.
+ */
 export async function createSegment(
   disk: Disk,
   begin: SegmentBegin,
@@ -138,12 +150,12 @@ export async function createSegment(
   return new SegmentWriter(file, tail, allocateBytes);
 }
 
-/** What a device writes as a whole, at the least. */
+/** The smallest unit that a storage device writes atomically. */
 export const SECTOR_BYTES = 512;
 export const FRAME_HEADER_BYTES = 84;
 
 const MAGIC = 0x464c4352;
-/** Offsets in the header; the checksum covers what stands behind it. */
+/** Byte offsets of the fields in a frame header. The header checksum covers all fields after it. */
 const AT = {
   magic: 0,
   checksum: 4,
@@ -161,20 +173,25 @@ const VOTE_BYTES_MAX = FRAME_HEADER_BYTES - AT.vote;
 const TEXT_ENCODER = new TextEncoder();
 const TEXT_DECODER = new TextDecoder();
 
-/** Where a frame stands. `seed` is drawn from its segment: no client can forge a frame inside its data. */
+/**
+ * The position of a frame in the log. `seed` is the segment's random checksum seed, which prevents
+ * a client from forging a frame inside its own data.
+ */
 interface FramePlace {
   readonly seed: number;
-  /** Checksum of the frame before. */
+  /** Checksum of the previous frame. */
   readonly previous: number;
-  /** Position in the segment; 0 is the preamble. */
+  /** Sequence number of the frame in its segment. Frame 0 is the preamble. */
   readonly number: number;
 }
 
 /**
- * A frame: what one write and one sync bring to the log. It starts on a sector of its own, so that a torn
- * write never touches an older frame, and carries the checksum of the frame before it and the hard state,
- * so that every valid frame says two things: all before it is durable, and this was the vote.
- * Invariant: no sector of a written frame is all zeros; zeros are what was never written.
+ * Header of a frame, the unit that one write and one sync add to the log. Each frame starts on a
+ * new sector, so a torn write never damages an older frame. It carries the previous frame's
+ * checksum and the Raft hard state, so any valid frame proves that all earlier frames are durable
+ * and records the vote at that time.
+ *
+ * Invariant: no sector of a written frame is all zeros, so zeros always mean unwritten space.
  */
 export interface FrameHeader {
   readonly checksum: number;
@@ -186,21 +203,27 @@ export interface FrameHeader {
   readonly hardState: HardState;
 }
 
-/** `short`: the file ends inside the header. `bad`: something else stands here. */
+/**
+ * Result of reading a frame header. `fill`: the sector is all zeros. `short`: the file ends inside
+ * the header's sector. `bad`: the bytes are not a valid header.
+ */
 type ReadHeader = FrameHeader | 'fill' | 'short' | 'bad';
 
-/** Bytes on disk, up to the next sector. */
+/** Returns the size of a frame on disk, rounded up to whole sectors. */
 export function frameBytes(payloadBytes: number): number {
   return Math.ceil((FRAME_HEADER_BYTES + payloadBytes) / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
-/** Leaves room for the header; the payload is written next. */
+/** Starts a frame by reserving space for its header. The caller writes the payload next. */
 export function beginFrame(writer: ByteWriter): void {
   writer.clear();
   writer.raw(ZEROS.subarray(0, FRAME_HEADER_BYTES));
 }
 
-/** The whole frame, a view on the writer's memory, and its checksum, which the next frame names. */
+/**
+ * Pads the frame and fills in its header. Returns the frame as a view on the writer's buffer, and
+ * its checksum, which the next frame records.
+ */
 function finishFrame(
   writer: ByteWriter,
   place: FramePlace,
@@ -242,7 +265,10 @@ export function readHeader(bytes: Uint8Array, offset: number, seed: number): Rea
   };
 }
 
-/** The payload as it was given; `undefined` when it is not what was written. A view where possible. */
+/**
+ * Returns the unmasked payload of a frame, without copying where possible. Returns `undefined` if
+ * the payload is truncated or fails its checksum.
+ */
 export function readPayload(
   bytes: Uint8Array,
   frame: { readonly offset: number; readonly header: FrameHeader },
@@ -258,7 +284,10 @@ export function readPayload(
   return payload;
 }
 
-/** Zeros, as far as the bytes reach. */
+/**
+ * Returns true if all bytes in the range are zero. The part of the range past the end of the buffer
+ * is ignored.
+ */
 export function isFill(bytes: Uint8Array, start: number, end: number): boolean {
   const stop = Math.min(end, bytes.length);
   for (let i = start; i < stop; i++) if (bytes[i] !== 0) return false;
@@ -272,7 +301,10 @@ export function hasFillSector(bytes: Uint8Array, start: number, end: number): bo
   return false;
 }
 
-/** Nearly always 0: only data with a whole sector of zeros is changed. The tail of the last sector counts. */
+/**
+ * Masks the payload in place if the frame would contain an all-zero sector, counting the padding of
+ * the last sector. Returns the mask, which is nearly always 0 (unmasked).
+ */
 function maskPayload(frame: Uint8Array, payload: Uint8Array, seed: number): number {
   if (!hasFillSector(frame, SECTOR_BYTES, frame.length)) return 0;
   for (let mask = seed | 1; ; mask = (mask + 2) | 1) {
@@ -282,7 +314,10 @@ function maskPayload(frame: Uint8Array, payload: Uint8Array, seed: number): numb
   }
 }
 
-/** Its own inverse: bytes xor Marsaglia's xorshift32, four at a step. */
+/**
+ * XORs the payload with the output of Marsaglia's xorshift32, four bytes per step. Applying the
+ * same mask again restores the payload.
+ */
 function applyMask(payload: Uint8Array, mask: number): void {
   let state = mask | 0;
   for (let i = 0; i < payload.length; i++) {

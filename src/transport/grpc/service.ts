@@ -1,5 +1,6 @@
 /**
- * The rare calls between members as grpc-js wants them: paths, codecs and channel options.
+ * gRPC definitions for the infrequent member-to-member calls: method paths, codecs and channel
+ * options.
  */
 
 import { once } from 'node:events';
@@ -29,7 +30,7 @@ import { plain } from '../link/frame.js';
 import type { Prover } from '../peer-auth.js';
 import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
 
-/** Which cluster is meant, and in which generation. */
+/** The cluster epoch as it appears in peer messages: cluster ID, generation and nonce. */
 interface HistoryMessage {
   readonly clusterId: string;
   readonly generation: number;
@@ -40,7 +41,10 @@ export function toMessage({ lineage: clusterId, generation, mark }: History): Hi
   return { clusterId, generation, mark };
 }
 
-/** Undefined when the other side belongs to no cluster, or to none that there could be. */
+/**
+ * Parses the cluster epoch of a message. Returns undefined if the peer belongs to no cluster or the
+ * epoch is invalid.
+ */
 export function historyOf({ clusterId, generation, mark }: HistoryMessage): History | undefined {
   return historyFrom(clusterId, generation || 1, mark);
 }
@@ -50,11 +54,14 @@ export interface MeetMessage extends HistoryMessage {
   readonly memberId: string;
   readonly initialMembers: readonly InitialMemberMessage[];
   readonly protocolVersion: number;
-  /** Empty: asked by somebody who only wants to know who is there. */
+  /** The sender's cluster name. Empty in a probe that only asks who is at this address. */
   readonly clusterName: string;
-  /** In answers: it waits to join, and holds no entry yet. */
+  /** Set in responses if the member is waiting to join and has no log entries yet. */
   readonly empty?: boolean;
-  /** The cluster version that the cluster began with; before it is founded the newest that the sender knows. */
+  /**
+   * The initial cluster version or, before bootstrap completes, the newest version that the sender
+   * supports.
+   */
   readonly version: number;
 }
 
@@ -62,7 +69,10 @@ export interface InitialMemberMessage {
   readonly name: string;
   readonly id: string;
   readonly peerAddress: string;
-  /** 0: the sender has not met it, or the cluster is founded. */
+  /**
+   * The newest cluster version that the member supports. 0 if the sender has not discovered it yet,
+   * or if bootstrap is complete.
+   */
   readonly maxSupportedVersion?: number;
 }
 
@@ -75,7 +85,7 @@ interface FetchMessage extends HistoryMessage {
 
 type ChunkMessage = Required<CheckpointChunk>;
 
-/** A newcomer, and the cluster that it means. */
+/** Join request: identifies the joining member and the cluster that it wants to join. */
 export interface JoinMessage extends HistoryMessage {
   readonly name: string;
   readonly memberId: string;
@@ -110,7 +120,7 @@ export const PEER_SERVICE = loadSchema(['rollcall/peer/v1/peer.proto']).service<
   'rollcall.peer.v1.Peer',
 );
 
-/** Room for the envelope around a full frame or a chunk of rows. */
+/** Maximum gRPC message size: a full frame or chunk of rows, plus headroom for the envelope. */
 const MESSAGE_BYTES_MAX = PEER_FRAME_BYTES_MAX + 64 * 1024;
 
 export const COMMON_OPTIONS: ChannelOptions = {
@@ -122,23 +132,24 @@ export const COMMON_OPTIONS: ChannelOptions = {
 
 const CLIENT_OPTIONS: ChannelOptions = {
   ...COMMON_OPTIONS,
-  // Without a retry buffer the write callback tells when a frame really left (see `stream-writer.ts`).
+  // Disable the retry buffer, so that the write callback fires only when a frame has actually been
+  // sent.
   'grpc.enable_retries': 0,
   'grpc.per_rpc_retry_buffer_size': 0,
 };
 
 interface Dial {
-  /** HOST:PORT as configured: the authority, and the name that TLS would check. */
+  /** HOST:PORT as configured. Used as the gRPC authority and as the name that TLS would verify. */
   readonly address: string;
-  /** Where that is. */
+  /** The IP address and port that `address` resolved to. */
   readonly place: HostPort;
-  /** Where members have to prove themselves. */
+  /** Set if the cluster requires peer authentication. */
   readonly prover?: Prover | undefined;
-  /** The name of the member that is to answer; left out: whoever is there. */
+  /** Name of the member that must respond. If omitted, any member is accepted. */
   readonly wanted?: string;
 }
 
-/** A client with a connection of its own. The caller closes it. */
+/** Creates a gRPC client with a dedicated connection. The caller must close it. */
 export function dialPeer(dial: Dial, options: ChannelOptions = {}): Client {
   const { prover, wanted } = dial;
   const trust =
@@ -153,14 +164,14 @@ export function dialPeer(dial: Dial, options: ChannelOptions = {}): Client {
 type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>;
 
 /**
- * gRPC where a proof is wanted: both ends give theirs before the first byte of HTTP/2. grpc-js lets its own
- * credentials take a connection in hand before it speaks; these do the same.
+ * Channel credentials that run mutual peer authentication before the first byte of HTTP/2. They use
+ * the same hook through which grpc-js's own credentials take over a new connection.
  */
 class ProvingCredentials extends ChannelCredentials {
   readonly #prover: Prover;
   readonly #wanted: string | undefined;
 
-  /** `wanted`: the name of the member that is to answer, where it is known. */
+  /** `expectedName` is the name of the member that must respond, if known. */
   constructor(prover: Prover, wanted: string | undefined) {
     super();
     this.#prover = prover;
@@ -188,24 +199,27 @@ class ProvingCredentials extends ChannelCredentials {
   }
 }
 
-/** One question to one member, on a connection of its own. */
+/** A single unary call to one member, made on a dedicated connection. */
 export interface Question<Request, Response> {
   readonly address: string;
   readonly method: MethodDefinition<Request, Response>;
   readonly request: Request;
   readonly timeoutMs: number;
   readonly prover: Prover | undefined;
-  /** The name of the member that is to answer; left out: whoever is there. */
+  /** Name of the member that must respond. If omitted, any member is accepted. */
   readonly wanted?: string;
 }
 
-/** What grpc-js puts around the reason why there is no connection. */
+/** Extracts the underlying reason from the connection error text of grpc-js. */
 const UNCONNECTED =
   /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: $/s;
 
 const OTHER_PORT = 'members do not speak on that port, but on 8656 unless another was set';
 
-/** Rejects with UNAVAILABLE, whatever went wrong; `isLate` tells whether it was the time. */
+/**
+ * Makes one unary call to a peer. Rejects with UNAVAILABLE on any failure; use `isDeadlineExceeded`
+ * to detect a timeout.
+ */
 export async function askOnce<Request, Response>(
   question: Question<Request, Response>,
 ): Promise<Response> {
@@ -236,17 +250,17 @@ export async function askOnce<Request, Response>(
 
 function reasonOf({ code, details }: ServiceError): string {
   const reason = UNCONNECTED.exec(details)?.[1] ?? details;
-  // A member's port for clients, or one that speaks no HTTP/2, as that for metrics.
+  // The address is a member's client port, or a port without HTTP/2 such as the metrics port.
   const isOther = code === status.UNIMPLEMENTED || reason.startsWith('Protocol error');
   return isOther ? OTHER_PORT : reason;
 }
 
 export const isLate = (error: unknown): boolean => codeOf(error) === status.DEADLINE_EXCEEDED;
 
-/** Somebody is there, and wants a proof that was not given. */
+/** Returns whether the peer is reachable but requires authentication that was not provided. */
 export const isDenied = (error: unknown): boolean => codeOf(error) === status.UNAUTHENTICATED;
 
-/** It belongs to another cluster than the one that was meant. */
+/** Returns whether the peer belongs to a different cluster than the request named. */
 export const isElsewhere = (error: unknown): boolean =>
   codeOf(error) === status.FAILED_PRECONDITION;
 
@@ -263,8 +277,8 @@ interface Asking {
 }
 
 /**
- * A client's question about one member, passed on by another that the client reaches: both sides of it. Ends in time,
- * also where a name server does not answer.
+ * Forwards a client's request to the member that it concerns. The timeout also covers name
+ * resolution, in case a DNS server does not respond.
  */
 export async function askPeer(question: PassedQuestion, asking: Asking): Promise<Uint8Array> {
   const { peer, history, prover, timeoutMs } = asking;
@@ -290,7 +304,10 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
   }
 }
 
-/** Never rejects: what goes wrong is told to whoever asks. */
+/**
+ * Handles a request that another member forwarded. Never rejects: errors are returned to the
+ * caller.
+ */
 export async function answerPeer(
   { request, client, identities, namespace }: AskMessage,
   asked: (question: PassedQuestion) => Promise<Uint8Array>,
@@ -304,9 +321,10 @@ export async function answerPeer(
 }
 
 /**
- * Both ends of a checkpoint transfer. It has a connection of its own, so that no vote or heartbeat ever waits
- * behind rows, and it is pulled: the sender reads on only when the receiver has taken what was sent. A transfer
- * without a chunk for STALL_MS is broken off; the receiver resumes after the last key that it has.
+ * Checkpoint transfer, sender and receiver. It uses a dedicated connection, so that votes and
+ * heartbeats never queue behind rows. It applies backpressure: the sender reads on only after the
+ * receiver has consumed what was sent. A transfer that delivers no chunk for STALL_TIMEOUT_MS is
+ * aborted, and the receiver resumes after its last key.
  */
 export type FetchCall = ServerWritableStream<FetchMessage, ChunkMessage>;
 
@@ -322,7 +340,10 @@ interface FetchOptions {
   readonly signal: AbortSignal;
 }
 
-/** Ends after the chunk that is `done`; anything else that ends it throws RollcallError UNAVAILABLE. */
+/**
+ * Streams a checkpoint from a peer, up to the chunk marked `done`. Any earlier termination throws
+ * RollcallError UNAVAILABLE.
+ */
 export async function* fetchChunks(options: FetchOptions): AsyncGenerator<CheckpointChunk> {
   const client = dialPeer(options.dial);
   const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.FetchCheckpoint;
@@ -335,11 +356,11 @@ export async function* fetchChunks(options: FetchOptions): AsyncGenerator<Checkp
   const stop = (): void => call.cancel();
   options.signal.addEventListener('abort', stop);
   let stopWaiting = afterSilence(STALL_MS, stop);
-  // Without a listener an error after the last read would have nowhere to go.
+  // Without a listener, an error after the last read would be an unhandled 'error' event.
   call.on('error', stop);
   try {
     for await (const message of call as AsyncIterable<ChunkMessage>) {
-      // The time that the receiver takes for a chunk is not the sender's.
+      // Pause the stall timer while the receiver processes the chunk.
       stopWaiting();
       yield toChunk(message);
       if (message.done) return;
@@ -374,7 +395,7 @@ function toTransferError(error: unknown): Error {
 
 type Serve = (request: CheckpointRequest) => AsyncIterable<CheckpointChunk>;
 
-/** The sending end. Never rejects. */
+/** Sends checkpoint chunks to the peer that requested them. Never rejects. */
 export async function serveChunks(call: FetchCall, serve: Serve): Promise<void> {
   const over = new AbortController();
   call.on('cancelled', () => over.abort());

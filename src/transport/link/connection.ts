@@ -1,6 +1,7 @@
 /**
- * One connection between two members, whoever dialed it: what is sent, what comes, and one end with its reason. What is
- * sent leaves within the call, unless the other side does not keep up. Pings are answered here.
+ * A connection between two members, inbound or outbound. It sends and receives frames, responds to
+ * pings, and reports its closure exactly once, with a reason. Sends are written synchronously
+ * unless the peer applies backpressure.
  */
 import type { Socket } from 'node:net';
 import { decodeHello, decodePeerMessages, encodeHello } from '../../codec/peer.js';
@@ -29,21 +30,26 @@ import {
 } from './frame.js';
 
 export interface WireEnd extends EndWord {
-  /** The other side closed it, or its process did: reset, end of the connection, or by a word of its own. */
+  /**
+   * True if the peer or its operating system closed the connection: by reset, EOF or an `end`
+   * frame.
+   */
   readonly byPeer: boolean;
 }
 
 interface WireEvents {
-  /** Why the peer is refused, or undefined to go on. */
+  /**
+   * Validates the peer's hello. Returns the reason to reject the peer, or undefined to accept it.
+   */
   hello(hello: PeerHello): string | undefined;
   messages(messages: readonly PeerMessage[]): void;
-  /** It has answered a ping. */
+  /** Called when the peer responds to a ping. */
   pong(): void;
-  /** Once, and last. */
+  /** Called exactly once, as the last event, when the connection closes. */
   ended(end: WireEnd): void;
 }
 
-/** For the last frames to leave, and for the other side to end as well. */
+/** Time allowed for the final frames to be flushed and for the peer to close its side. */
 const CLOSE_GRACE_MS = 100;
 
 export class Wire {
@@ -59,7 +65,7 @@ export class Wire {
     this.outlet = new Outlet({ write: (frames, written) => void socket.write(frames, written) });
     this.#inlet = new Inlet({
       hello: (hello) => events.hello(hello),
-      // What came before them in the same piece may have ended the link.
+      // An earlier frame in the same chunk may already have closed the link.
       messages: (messages) => this.#isEnded || events.messages(messages),
       ping: () => this.outlet.signal('pong'),
       pong: () => events.pong(),
@@ -86,7 +92,10 @@ export class Wire {
     this.outlet.hello(encodeHello(own));
   }
 
-  /** Says why, lets what was sent go out, and ends. Resolves when the connection is gone. */
+  /**
+   * Closes gracefully: sends the reason and flushes what was written. Resolves when the socket has
+   * closed.
+   */
   end(reason: string, isRefused = false): Promise<void> {
     if (this.#isEnded) return Promise.resolve();
     const socket = this.#socket;
@@ -100,7 +109,7 @@ export class Wire {
     return gone;
   }
 
-  /** Without a word: nobody listens at the other side. */
+  /** Destroys the connection without sending an `end` frame, because the peer is unresponsive. */
   giveUp(reason: string): void {
     this.#drop({ reason, isRefused: false, byPeer: false });
   }
@@ -131,7 +140,10 @@ export class Wire {
 
 const NOT_READY = encodeEnd({ reason: 'the member is not ready', isRefused: false });
 
-/** A member that is not ready yet says so; whoever dialed tries again. */
+/**
+ * Closes an inbound connection with an `end` frame. By default it says that the member is not
+ * ready, and the peer dials again.
+ */
 export function turnAway(socket: Socket, word: Uint8Array = NOT_READY): void {
   socket.on('error', () => {});
   socket.end(Buffer.concat([PREFACE, word]));
@@ -140,15 +152,15 @@ export function turnAway(socket: Socket, word: Uint8Array = NOT_READY): void {
 
 export interface InletHandler extends Omit<WireEvents, 'ended'> {
   ping(): void;
-  /** Of what was sent there so many bytes were read. */
+  /** Called when the peer acknowledges having read `bytes` bytes in total. */
   taken(bytes: number): void;
-  /** The other side ends the link. */
+  /** Called when the peer closes the link with an `end` frame. */
   end(word: EndWord): void;
 }
 
 /**
- * Reads what a connection brings: the hello first, then messages. Anything that is not a frame, a message or in its
- * place ends the link with a reason; nothing is delivered before the hello was accepted.
+ * Parses the inbound stream of a link: the hello first, then messages. Malformed or out-of-order
+ * input closes the link with a reason. Nothing is delivered before the hello is accepted.
  */
 export class Inlet {
   readonly #handler: InletHandler;
@@ -161,7 +173,7 @@ export class Inlet {
     this.#handler = handler;
   }
 
-  /** Why the link must end, or undefined. */
+  /** Consumes received bytes. Returns an error if the link must be closed, otherwise undefined. */
   push(chunk: Uint8Array): string | undefined {
     this.receivedBytes += chunk.length;
     return this.#reader.push(chunk);
@@ -213,28 +225,35 @@ export class Inlet {
 }
 
 interface FrameSink {
-  /** `written`: once the system has taken it. */
+  /** Writes frames. `onWritten` is called once the operating system has accepted them. */
   write(frames: Buffer, written?: () => void): void;
 }
 
 type Signal = 'ping' | 'pong' | 'taken';
 
-/** Votes, heartbeats and answers may go beyond the window of bulk by as much again. */
+/**
+ * Flow control window for votes, heartbeats and responses, which may exceed the bulk window by
+ * 100%.
+ */
 const URGENT_WINDOW_BYTES = 2 * PEER_WINDOW_BYTES;
 
 /**
- * Writes a queue to one connection without ever having more than PEER_WINDOW_BYTES of bulk on the way: sent, and not
- * yet read by the other side, which says every PEER_TAKEN_BYTES how far it is. That is all a heartbeat can find ahead
- * of it, whatever the system and the network would hold. What is due at once leaves as one write.
+ * Writes queued messages to a connection with flow control. At most PEER_WINDOW_BYTES of bulk data
+ * are in flight (sent but unacknowledged); the peer acknowledges every PEER_TAKEN_BYTES. This
+ * bounds the data ahead of a heartbeat, regardless of kernel and network buffers. Frames that are
+ * ready together are sent in one write.
  */
 export class Outlet {
   readonly #sink: FrameSink;
   readonly #queue = new SendQueue();
-  /** Not written out yet, and whether another one was wanted since. */
+  /**
+   * Control frames that are still being written. The value is true if another one of that kind was
+   * requested meanwhile.
+   */
   readonly #signals = new Map<Signal, boolean>();
-  /** Read there of what was sent. */
+  /** Number of sent bytes that the peer has acknowledged. */
   #takenBytes = 0;
-  /** Read here of what came, and as far as the other side knows. */
+  /** Number of bytes read from the peer, and the number last acknowledged to it. */
   #readBytes = 0;
   #toldBytes = 0;
   #isOpen = true;
@@ -244,7 +263,7 @@ export class Outlet {
     this.#sink = sink;
   }
 
-  /** False when at least one payload was dropped: the other side is too slow. */
+  /** Queues and sends payloads. Returns false if any were dropped because the peer is too slow. */
   send(payloads: readonly Payload[]): boolean {
     let kept = this.#isOpen;
     if (this.#isOpen) for (const payload of payloads) kept = this.#queue.push(payload) && kept;
@@ -252,24 +271,29 @@ export class Outlet {
     return kept;
   }
 
-  /** The other side has read so much of what was sent. */
+  /**
+   * Records that the peer has read `bytes` bytes in total, which reopens the flow control window.
+   */
   taken(bytes: number): void {
     this.#takenBytes = Math.min(bytes, this.sentBytes);
     this.#flush();
   }
 
-  /** This side has read so much of what came. */
+  /** Records that this side has read `bytes` bytes in total, and acknowledges them when due. */
   read(bytes: number): void {
     this.#readBytes = bytes;
     if (bytes - this.#toldBytes >= PEER_TAKEN_BYTES) this.signal('taken');
   }
 
-  /** Past every queue. */
+  /** Sends the hello frame, bypassing the send queue. */
   hello(payload: Uint8Array): void {
     if (this.#isOpen) this.#write(encodeFrame('hello', [payload]));
   }
 
-  /** Past every queue. Whoever reads none of them gets two at most: one that is under way, and one after the last call. */
+  /**
+   * Sends a control frame, bypassing the send queue. Frames of one kind are coalesced, so a peer
+   * that does not read has at most two pending: one in flight and one after the last call.
+   */
   signal(kind: Signal): void {
     const isUnderWay = this.#signals.has(kind);
     this.#signals.set(kind, isUnderWay);
@@ -282,7 +306,7 @@ export class Outlet {
     });
   }
 
-  /** What is queued is dropped; nothing is written from here on. */
+  /** Stops writing. Queued payloads are dropped. */
   close(): void {
     this.#isOpen = false;
   }
@@ -308,17 +332,21 @@ export class Outlet {
 }
 
 /**
- * What waits for one peer, in two lanes: votes, heartbeats and answers go first; appends, forwards and reports
- * keep their order behind them. Bounded in bytes per lane: what does not fit is refused whole. Messages are
- * encoded once, here; taking joins small payloads into one frame and cuts long ones into pieces.
+ * Send queue for one peer, with two priorities. Votes, heartbeats and responses are urgent;
+ * appends, forwarded writes and reports follow in order. Each priority is bounded in bytes, and a
+ * payload that does not fit is dropped entirely. Messages are encoded only once. On dequeue, small
+ * payloads are batched into one frame and large ones are fragmented.
  */
 export class SendQueue {
   readonly #urgent = new BoundedFifo(PEER_URGENT_QUEUE_BYTES_MAX);
   readonly #bulk = new BoundedFifo(PEER_BULK_QUEUE_BYTES_MAX);
-  /** How much of the first bulk payload has gone out as pieces. */
+  /** Number of bytes of the first bulk payload that have already been sent as fragments. */
   #cut = 0;
 
-  /** False when it does not fit and is dropped. What needs pieces is never urgent. */
+  /**
+   * Queues a payload. Returns false if it does not fit and is dropped. A payload that needs
+   * fragmentation is never treated as urgent.
+   */
   push(payload: Payload): boolean {
     if (payload.bytes.length > PEER_FRAME_BYTES_MAX) return false;
     const isUrgent = payload.lane === 'urgent' && payload.bytes.length <= PEER_CHUNK_BYTES;
@@ -333,12 +361,14 @@ export class SendQueue {
     return this.#bulk.first !== undefined;
   }
 
-  /** Call only when there is one. */
+  /** Dequeues a frame of urgent payloads. Call only if `hasUrgent` is true. */
   takeUrgentFrame(): Buffer {
     return encodeFrame('messages', this.#urgent.takeUpTo(PEER_CHUNK_BYTES));
   }
 
-  /** At most PEER_CHUNK_BYTES of payload. Call only when there is one. */
+  /**
+   * Dequeues a frame with at most PEER_CHUNK_BYTES of bulk payload. Call only if `hasBulk` is true.
+   */
   takeBulkFrame(): Buffer {
     const first = this.#bulk.first!;
     if (first.length <= PEER_CHUNK_BYTES) {
@@ -352,7 +382,7 @@ export class SendQueue {
   }
 }
 
-/** First in, first out, bounded in bytes. */
+/** FIFO queue of byte arrays with a limit on their total size. */
 class BoundedFifo {
   readonly #bytesMax: number;
   readonly #items = new Fifo<Uint8Array>();
@@ -373,7 +403,9 @@ class BoundedFifo {
     return true;
   }
 
-  /** The first item, and those behind it that fit into `bytesMax` together with it. */
+  /**
+   * Dequeues the first item, plus the following items as long as the total stays within `bytesMax`.
+   */
   takeUpTo(bytesMax: number): Uint8Array[] {
     const taken: Uint8Array[] = [];
     let bytes = 0;

@@ -1,8 +1,9 @@
 /**
- * Frames of the link between two members, one after another on a connection: a head of four bytes (how much follows,
- * and a check of that number), the kind, the payload, and a CRC32 of kind and payload. TCP's own sum misses what memory
- * and middleboxes do, and a follower must not apply a byte that the leader never sent. A payload too long for one frame
- * travels as pieces, between which whole frames may pass.
+ * Framing of the peer link. A frame consists of a four-byte header (the length and a check byte for
+ * it), the kind, the payload, and a CRC32 of kind and payload. The TCP checksum misses corruption
+ * in memory and middleboxes, and a follower must never apply bytes that the leader did not send. A
+ * payload that is too large for one frame is split into fragments, which may be interleaved with
+ * complete frames.
  */
 import { crc32 } from 'node:zlib';
 import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../../model/limits.js';
@@ -14,11 +15,14 @@ const KINDS = [
   'lastPiece',
   'ping',
   'pong',
-  /** How much the sender has read: `encodeTaken`. */
+  /** Flow control acknowledgment: the number of bytes that the sender has read. See `encodeAck`. */
   'taken',
-  /** The sender ends the link: `encodeEnd`. */
+  /** The sender is closing the link. See `encodeEnd`. */
   'end',
-  /** Before a link or a call, where members prove themselves: `proof/`. */
+  /**
+   * Peer authentication frames, exchanged before a link or gRPC call starts. See
+   * `transport/peer-auth.ts`.
+   */
   'introduction',
   'proof',
 ] as const;
@@ -27,11 +31,14 @@ export type FrameKind = (typeof KINDS)[number];
 
 export interface Frame {
   readonly kind: FrameKind;
-  /** A view on what arrived. */
+  /** A view of the receive buffer, not a copy. */
   readonly payload: Uint8Array;
 }
 
-/** What both sides send before their first frame. HTTP/2 clients, which come to the same port, begin with a P. */
+/**
+ * Connection preface that both sides send before their first frame. It distinguishes links from
+ * HTTP/2 clients on the same port, whose preface starts with "P".
+ */
 export const PREFACE = Buffer.from('Rollcall link\r\n');
 
 const HEAD_BYTES = 4;
@@ -55,13 +62,16 @@ export function encodeFrame(kind: FrameKind, parts: readonly Uint8Array[] = [EMP
   return bytes;
 }
 
-/** Damage to a length must show at once: a reader would wait for bytes that never come. */
+/**
+ * Encodes the length with a check byte. A corrupt length must be detected immediately, or the
+ * reader would wait for bytes that never arrive.
+ */
 function headOf(length: number): number {
   const check = (length ^ (length >>> 8) ^ (length >>> 16) ^ 0xa5) & 0xff;
   return (length | (check << 24)) >>> 0;
 }
 
-/** Bytes after the head; undefined: no sender would write that. */
+/** Returns the number of bytes that follow the header, or undefined if the header is invalid. */
 function lengthAt(bytes: Uint8Array, offset: number): number | undefined {
   const length = bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16);
   const isWhole = bytes[offset + 3] === headOf(length) >>> 24;
@@ -70,13 +80,19 @@ function lengthAt(bytes: Uint8Array, offset: number): number | undefined {
 
 const FIRST_KIND_AT = PREFACE.length + HEAD_BYTES;
 
-/** Of the first frame after the preface; undefined while that has not come. Says nothing of the rest. */
+/**
+ * Returns the kind of the first frame after the preface, or undefined if it has not arrived yet.
+ * Does not validate the rest of the frame.
+ */
 export function firstKindOf(beginning: Uint8Array): FrameKind | 'unknown' | undefined {
   const place = beginning[FIRST_KIND_AT];
   return place === undefined ? undefined : (KINDS[place] ?? 'unknown');
 }
 
-/** `bytes`: kind, payload and sum. `undefined` when they are damaged or of no known kind. */
+/**
+ * Decodes a frame body (kind, payload and checksum). Returns undefined if it is corrupt or the kind
+ * is unknown.
+ */
 function decodeBody(bytes: Uint8Array): Frame | undefined {
   const end = bytes.length - SUM_BYTES;
   const sum = new DataView(bytes.buffer, bytes.byteOffset + end, SUM_BYTES).getUint32(0, true);
@@ -85,19 +101,22 @@ function decodeBody(bytes: Uint8Array): Frame | undefined {
   return { kind, payload: bytes.subarray(1, end) };
 }
 
-/** Cuts what a connection brings into frames, in place: only one that came in parts is copied. */
+/** Splits a byte stream into frames without copying, except for frames that span several chunks. */
 export class FrameReader {
   readonly #take: (frame: Frame) => string | undefined;
   #isGreeted = false;
-  /** The beginning of a frame: shorter than one. */
+  /** The bytes of an incomplete frame, retained until the rest arrives. */
   #rest: Uint8Array = EMPTY;
 
-  /** `take` answers why no more may be read, or undefined. */
+  /** `onFrame` returns an error to stop reading, or undefined to continue. */
   constructor(take: (frame: Frame) => string | undefined) {
     this.#take = take;
   }
 
-  /** Why the connection must end, or undefined. */
+  /**
+   * Consumes received bytes. Returns an error if the connection must be closed, otherwise
+   * undefined.
+   */
   push(chunk: Uint8Array): string | undefined {
     const bytes = plain(this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]));
     if (!this.#isGreeted && !isPreface(bytes)) return 'it does not speak as a member';
@@ -113,23 +132,26 @@ export class FrameReader {
       if (problem !== undefined) return problem;
       offset = end;
     }
-    // A copy: a view would hold all that it came with.
+    // Copy the remainder, because a view would retain the entire chunk.
     this.#rest = this.#isGreeted ? bytes.slice(offset) : bytes;
     return undefined;
   }
 }
 
-/** Or the beginning of it. */
+/** Returns whether `bytes` starts with the preface, or is a prefix of it. */
 function isPreface(bytes: Uint8Array): boolean {
   return PREFACE.subarray(0, bytes.length).equals(bytes.subarray(0, PREFACE.length));
 }
 
-/** A Buffer's `slice` is a view: whoever copies what is handed on must get a copy. */
+/**
+ * Returns a plain Uint8Array view of the bytes. `Buffer.slice` does not copy, but consumers rely on
+ * `slice` making a copy.
+ */
 export function plain(chunk: Uint8Array): Uint8Array {
   return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
 }
 
-/** A count of bytes fits into six for centuries. */
+/** Size of the acknowledged byte count. 48 bits last for centuries of traffic. */
 const COUNT_BYTES = 6;
 
 export function encodeTaken(bytes: number): Buffer {
@@ -138,13 +160,13 @@ export function encodeTaken(bytes: number): Buffer {
   return encodeFrame('taken', [count]);
 }
 
-/** 0, where the other side wrote none. */
+/** Decodes the acknowledged byte count. Returns 0 if the payload is malformed. */
 export function decodeTaken(payload: Uint8Array): number {
   if (payload.length !== COUNT_BYTES) return 0;
   return Buffer.from(payload).readUIntLE(0, COUNT_BYTES);
 }
 
-/** Why a link ends; `isRefused`: dialing again soon will not help. */
+/** The reason why a link is closed. `isRefused` means that redialing soon will not help. */
 export interface EndWord {
   readonly reason: string;
   readonly isRefused: boolean;
@@ -154,19 +176,31 @@ export function encodeEnd({ reason, isRefused }: EndWord): Buffer {
   return encodeFrame('end', [Buffer.of(isRefused ? 1 : 0), Buffer.from(reason)]);
 }
 
-/** Whatever the other side wrote: it comes into the log, and anybody may write there. */
+/**
+ * Decodes an `end` frame. The reason is truncated, because it is logged and may come from an
+ * untrusted peer.
+ */
 export function decodeEnd(payload: Uint8Array): EndWord {
   const reason = Buffer.from(payload.subarray(1, 1 + PEER_TEXT_BYTES_MAX)).toString();
   return { reason, isRefused: payload[0] === 1 };
 }
 
-/** Puts pieces together. Invariant: what is held stays below PEER_FRAME_BYTES_MAX, however small they are. */
+/**
+ * Reassembles a fragmented payload. Invariant: memory use stays within PEER_FRAME_BYTES_MAX,
+ * however small the fragments are.
+ */
 export class PieceJoiner {
-  /** Copies: a piece is a view, and would hold whatever it came with. */
+  /**
+   * Fragments are copied here, because each one is a view that would retain its entire receive
+   * buffer.
+   */
   #held = EMPTY;
   #length = 0;
 
-  /** The whole payload once its last piece is here; `undefined` before; 'tooLong' ends the stream. */
+  /**
+   * Appends a fragment. Returns the complete payload after the last fragment, undefined before
+   * that, and 'tooLong' if the stream must be closed.
+   */
   push(piece: Uint8Array, last: boolean): Uint8Array | 'tooLong' | undefined {
     const length = this.#length + piece.length;
     if (length > PEER_FRAME_BYTES_MAX) return 'tooLong';

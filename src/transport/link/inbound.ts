@@ -1,7 +1,8 @@
 /**
- * One link that a peer dialed: its hello is checked and answered, its messages delivered. One that breaks the rules is
- * ended with the reason. Two processes must not speak for one member: the one that answers at the member's address does,
- * else the one that came first, for as long as it answers.
+ * An inbound peer link: validates and responds to the peer's hello, then delivers its messages. A
+ * protocol violation closes the link with a reason. Only one process may act as a given member: the
+ * one that listens at the member's address wins; otherwise the first to connect wins for as long as
+ * it responds to pings.
  */
 import type { Socket } from 'node:net';
 import { originOf } from '../../lib/net/address.js';
@@ -19,41 +20,46 @@ import {
 import { Wire } from './connection.js';
 
 export interface AcceptedEvents {
-  /** The link that speaks for that member now. */
+  /** Returns the member's currently active inbound link, if any. */
   holder(peer: MemberId): AcceptedLink | undefined;
-  /** What the member with that id is called; undefined: it is unknown here. */
+  /** Returns the name of the member with this ID, or undefined if the ID is unknown. */
   nameOf(peer: MemberId): string | undefined;
-  /** It comes from the process that answers at that member's address. */
+  /** Returns whether the hello comes from the process that listens at the member's address. */
   isProven(hello: PeerHello): boolean;
-  /** The hello was accepted and answered. */
+  /** Called after the peer's hello was accepted and answered. */
   greeted(link: AcceptedLink, peer: MemberId): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
   refused(why: { readonly peer: string; readonly reason: string }): void;
-  /** Once, and last. */
+  /** Called exactly once, as the last event, when the link closes. */
   ended(link: AcceptedLink): void;
 }
 
 export interface AcceptedOptions {
   readonly socket: Socket;
-  /** Who dialed, where members have to prove it. */
+  /**
+   * The authenticated identity of the dialing peer. Undefined if peer authentication is disabled.
+   */
   readonly proven: Introduction | undefined;
-  /** What this member says of itself to that one. */
+  /** Builds this member's hello for the given peer. */
   readonly hello: (to: MemberId) => PeerHello;
   readonly events: AcceptedEvents;
 }
 
-/** From the connection to the peer's hello. */
+/** Maximum time between accepting a connection and receiving the peer's hello. */
 const HELLO_TIMEOUT_MS = 2_000;
-/** Whose process lives answers within this, below the time that a dialing peer waits for our hello. */
+/**
+ * Time within which a live process responds to a ping. It must be shorter than the time a dialing
+ * peer waits for our hello.
+ */
 const ALIVE_WITHIN_MS = 500;
 
 export class AcceptedLink {
-  /** Where its connection comes from. */
+  /** The address from which the peer connected. */
   readonly place: string;
   readonly #options: AcceptedOptions;
   readonly #wire: Wire;
   #peer: MemberId | undefined;
-  /** Whoever wants to know whether the peer's process still answers here. */
+  /** Callbacks of pending `isAlive` checks. */
   #asking: ((isAlive: boolean) => void)[] = [];
   readonly #stopWaiting: () => void;
 
@@ -63,7 +69,7 @@ export class AcceptedLink {
     this.place = originOf(socket);
     this.#wire = new Wire(socket, {
       hello: (hello) => this.#greet(hello),
-      // Members wait for the answer to their hello; until then it is open who speaks for this one.
+      // Drop messages until the peer is admitted. Members wait for our hello before they send any.
       messages: (messages) => this.#peer && events.messages(this.#peer, messages),
       pong: () => this.#tell(true),
       ended: ({ reason, isRefused, byPeer }) => {
@@ -87,7 +93,10 @@ export class AcceptedLink {
     this.#wire.outlet.send(payloads);
   }
 
-  /** A power loss or a cut leaves connections that look open: then this is false, after a moment. */
+  /**
+   * Pings the peer. Resolves to false after a short timeout if the connection is half-open, as
+   * after a power loss or network partition.
+   */
   isAlive(): Promise<boolean> {
     if (this.#wire.isEnded) return Promise.resolve(false);
     this.#wire.outlet.signal('ping');
@@ -97,12 +106,15 @@ export class AcceptedLink {
     });
   }
 
-  /** Ends the link from this side. */
+  /** Closes the link from this side. */
   end(reason: string): void {
     void this.#wire.end(reason);
   }
 
-  /** The member with the peer's id has become known under that name. */
+  /**
+   * Called when the name for the peer's member ID becomes known. Closes the link if the peer
+   * authenticated under another name.
+   */
   named(name: string): void {
     const { proven } = this.#options;
     const problem = proven && otherProblem(proven, proven, name);
@@ -121,7 +133,8 @@ export class AcceptedLink {
     if (other !== undefined) return other;
     const own = this.#options.hello(hello.memberId);
     const problem = helloProblem(hello, own);
-    // One that serves what has ended must hear of it from whom it dialed.
+    // Still send our hello to an outdated peer, so that it learns that its cluster epoch was
+    // superseded.
     if (problem !== undefined && isOutdated(hello, own)) this.#wire.hello(own);
     if (problem !== undefined) return problem;
     this.#stopWaiting();

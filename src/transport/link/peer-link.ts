@@ -1,7 +1,8 @@
 /**
- * The link to one peer: dials, and dials again when a stream ends, first fast and then ever slower; reports when
- * it is up, and through the detector when the peer's process is gone. Sends go to the stream that is up, or
- * nowhere. One loss gives at most one `peerDown`, and none once the link is up again.
+ * The outbound link to one peer. It redials with increasing backoff when the connection closes,
+ * reports when the link is up, and uses a liveness probe to detect that the peer's process is gone.
+ * Messages sent while the link is down are dropped. Each connection loss causes at most one
+ * `peerDown`, and none once the link is up again.
  */
 import { connect, type Socket } from 'node:net';
 import type { Logger } from '../../lib/environment.js';
@@ -25,7 +26,7 @@ import { Wire, type WireEnd } from './connection.js';
 import { PREFACE } from './frame.js';
 
 interface LinkHandler {
-  /** The peer has said who it is; it may yet be refused. */
+  /** Called with the peer's hello before it is validated, so the peer may still be rejected. */
   met(hello: PeerHello): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
   connected(peer: MemberId): void;
@@ -40,10 +41,13 @@ interface LinkOptions {
   readonly prover: Prover;
 }
 
-/** The last one repeats. */
+/** Backoff delays for consecutive redials. The last one repeats. */
 const REDIAL_DELAYS_MS = [5, 20, 50, 100, 200, 500] as const;
 const REDIAL_DELAY_MS_MAX = 500;
-/** A link that lived shorter counts as one more failure, so that a refused peer does not make a busy loop. */
+/**
+ * A link that closes sooner than this counts as another failure, so that a rejected peer does not
+ * cause a busy loop.
+ */
 const STEADY_MS = 1_000;
 const DROP_REPORT_MS = 1_000;
 
@@ -51,9 +55,9 @@ export class PeerLink {
   readonly peer: ConfiguredMember;
   readonly #options: LinkOptions;
   #current: DialedLink | undefined;
-  /** Nothing has been proven on it yet. */
+  /** The socket on which peer authentication is in progress. */
   #unproven: Socket | undefined;
-  /** Over streams before this one. */
+  /** Total traffic of the earlier connections to this peer. */
   #before: Traffic = NO_TRAFFIC;
   #place: HostPort | undefined;
   #isNameLost = false;
@@ -75,7 +79,7 @@ export class PeerLink {
     return this.#current?.isUp ?? false;
   }
 
-  /** Whether that hello comes from the process that answers at the peer's address. */
+  /** Returns whether the hello comes from the process that listens at the peer's address. */
   isFrom(hello: PeerHello): boolean {
     return this.#current?.isFrom(hello) ?? false;
   }
@@ -96,7 +100,10 @@ export class PeerLink {
     );
   }
 
-  /** The peer has just shown that it lives: do not wait for the next attempt. */
+  /**
+   * Skips the remaining backoff and redials immediately. Called when the peer has just shown that
+   * it is alive.
+   */
   nudge(): void {
     if (this.#redial === undefined || this.#closed) return;
     clearTimeout(this.#redial);
@@ -151,7 +158,10 @@ export class PeerLink {
     });
   }
 
-  /** Looks the peer's name up before each dial. While that fails, the last address found is used. */
+  /**
+   * Resolves the peer's host name before each dial, and returns the error if that fails. The last
+   * resolved address then stays in use.
+   */
   async #locate(): Promise<unknown> {
     try {
       this.#place = await resolveHostPort(this.#options.peer.peerAddress);
@@ -202,7 +212,7 @@ export class PeerLink {
     this.#report(end);
     const delay = end.isRefused ? REDIAL_DELAY_MS_MAX : this.#nextDelayMs();
     this.#failures++;
-    // Jitter: members that lost the same peer do not knock in step.
+    // Add jitter, so that members that lost the same peer do not redial in lockstep.
     this.#redial = setTimeout(() => void this.#dial(), delay * (0.75 + 0.5 * Math.random()));
   }
 
@@ -210,7 +220,10 @@ export class PeerLink {
     return REDIAL_DELAYS_MS[this.#failures] ?? REDIAL_DELAY_MS_MAX;
   }
 
-  /** Each new reason once: a peer that is away for an hour does not fill the log. */
+  /**
+   * Logs each new close reason once, so that a peer that is down for an hour does not flood the
+   * log.
+   */
   #report(end: WireEnd): void {
     if (end.reason === this.#lastReason) return;
     this.#lastReason = end.reason;
@@ -230,13 +243,14 @@ export class PeerLink {
 
 export type Verdict = 'down' | 'up' | 'unknown';
 
-/** Between two tries, when a connection was taken and then reset. */
+/** Delay before the probe retries a connection that was accepted and then reset. */
 const RETRY_MS = 2;
 
 /**
- * Tells whether a peer that closed its connection is gone: a plain TCP connection to its address is refused, or stays
- * unanswered for PROBE_SILENCE_MS. Connections that die at once are tried again, because a dying process can take one
- * more into a listening socket that is about to close. Trouble on this side is no verdict.
+ * Failure detector for a peer that closed its connection. The peer is down if a plain TCP
+ * connection to its address is refused or gets no response within PROBE_SILENCE_MS. Connections
+ * that are reset immediately are retried, because a dying process can still accept one on a
+ * listening socket that is about to close. A local error yields 'unknown'.
  */
 export class Probe {
   readonly #place: HostPort;
@@ -254,7 +268,7 @@ export class Probe {
     this.#try();
   }
 
-  /** No verdict from here on. */
+  /** Stops the probe without reporting a result. */
   cancel(): void {
     this.#end(undefined);
   }
@@ -265,7 +279,7 @@ export class Probe {
     this.#accepted = false;
     socket.on('connect', () => {
       this.#accepted = true;
-      // Whoever lives says the same.
+      // A live member responds with the same preface.
       socket.write(PREFACE);
     });
     socket.on('data', () => this.#end('up'));
@@ -297,33 +311,36 @@ export class Probe {
 }
 
 interface DialedEvents {
-  /** The peer has said who it is; it may yet be refused. */
+  /** Called with the peer's hello before it is validated, so the peer may still be rejected. */
   met(hello: PeerHello): void;
   up(): void;
   messages(messages: readonly PeerMessage[]): void;
-  /** Once, and last; not after `close`. */
+  /** Called exactly once, as the last event, when the link closes. Not called after `close`. */
   ended(end: WireEnd): void;
 }
 
 interface DialedOptions {
-  /** To the peer: it may still be connecting. */
+  /** The socket to the peer, which may still be connecting. */
   readonly socket: Socket;
-  /** Who answers there, where members have to prove it. */
+  /** The authenticated identity of the peer. Undefined if peer authentication is disabled. */
   readonly proven: Introduction | undefined;
   readonly hello: PeerHello;
   readonly peer: ConfiguredMember;
   readonly events: DialedEvents;
 }
 
-/** From dialing to the peer's hello, and before it for the proof where one is wanted. */
+/**
+ * Maximum time from dialing to the peer's hello. Peer authentication, if enabled, has the same
+ * timeout.
+ */
 const HELLO_TIMEOUT_MS = 1_000;
-/** Between pings, and for the answer to one. */
+/** Interval between pings, and also the timeout for the pong. */
 const PING_INTERVAL_MS = 1_000;
 
 /**
- * One dial to one peer: a connection, the two hellos, then messages. Ends once, with the reason and whether the other side
- * did it. A peer that stays silent past a ping is given up here, which is a close of our own and says nothing about the
- * peer's process.
+ * One outbound connection to a peer: connects, exchanges hellos, then carries messages. It reports
+ * its closure once, with the reason and which side closed it. If the peer misses a ping, the
+ * connection is closed locally, which does not imply that the peer's process is gone.
  */
 export class DialedLink {
   readonly #options: DialedOptions;
@@ -354,7 +371,7 @@ export class DialedLink {
     return this.#isUp && !this.#wire.isEnded;
   }
 
-  /** Whether that hello comes from the process that answers here. */
+  /** Returns whether the hello comes from the process at the other end of this connection. */
   isFrom({ proof }: PeerHello): boolean {
     return this.isUp && proof !== '' && proof === this.#proof;
   }
@@ -363,12 +380,12 @@ export class DialedLink {
     return this.#wire.traffic;
   }
 
-  /** False when at least one payload was dropped: the peer is too slow. */
+  /** Sends payloads. Returns false if any were dropped because the peer is too slow. */
   send(payloads: readonly Payload[]): boolean {
     return this.#wire.outlet.send(payloads);
   }
 
-  /** Lets what was sent go out, then ends; `ended` is not called. */
+  /** Flushes what was sent and closes the link, without calling `ended`. */
   close(): Promise<void> {
     this.#isClosed = true;
     return this.#wire.end('the member closes its link');
@@ -396,7 +413,8 @@ export class DialedLink {
       this.#wire.outlet.signal('ping');
       return;
     }
-    // After a pause of this process the answer may be waiting in the socket: read it first.
+    // After a pause of this process, the pong may be waiting in the socket buffer, so let I/O run
+    // first.
     setImmediate(() => {
       if (!this.#isPingAnswered) this.#wire.giveUp('no answer to a ping');
     });

@@ -1,7 +1,8 @@
 /**
- * What clients were told of their changes is what happened (contract C1, C6, C7): an acknowledged change is in the
- * truth at its revision, with that body and that outcome; one that was promised not to be applied is not there; one
- * whose outcome is unknown is there at most once; and nothing is there that nobody asked for.
+ * Checks that the write results that clients received match what happened (contract C1, C6, C7). An
+ * acknowledged write is in the log at its revision with the same body and outcome. A write reported
+ * as not applied is absent. A write with an unknown outcome appears at most once. The log contains
+ * no write that no client requested.
  */
 import type { AppliedEntry, Checker, History, OperationRecord, Violation } from './history.js';
 import { outcomeDifference } from './model/equal.js';
@@ -21,7 +22,7 @@ class Settling {
   readonly #history: History;
   readonly #replay: Replay;
   readonly #found: Violation[] = [];
-  /** Entries that were looked at, by what was asked; anonymous ones and those of sessions alike. */
+  /** The applied entries by request content, with or without a session. */
   readonly #byKey = new Map<string, AppliedEntry[]>();
   readonly #bySeq = new Map<string, AppliedEntry>();
 
@@ -67,7 +68,10 @@ class Settling {
     if (difference !== undefined) this.#problem(LOST, `${who} was told ${difference}`);
   }
 
-  /** By what was asked: how often it may and must have been applied. */
+  /**
+   * Groups writes by content and checks the minimum and maximum number of times that each may have
+   * been applied.
+   */
   #checkCounts(changes: readonly OperationRecord[]): void {
     const groups = new Map<string, OperationRecord[]>();
     for (const operation of changes) {
@@ -89,13 +93,16 @@ class Settling {
     const kind = asked.type === 'change' && asked.body.kind;
     if (took < must.size)
       this.#problem(LOST, `${of} was acknowledged ${must.size} times and applied ${took}`);
-    // An open or an attach is sent again as often as it takes.
+    // Session opens and attaches may be resent any number of times.
     if (took <= may.size || kind === 'openSession' || kind === 'attachSession') return;
     const rule = may.size === 0 ? NOT_APPLIED : TWICE;
     this.#problem(rule, `${of} may have been applied ${may.size} times, and was ${took}`);
   }
 
-  /** Of sessions whose clients tell their seqs. */
+  /**
+   * Checks for applied writes that no client requested. This covers only sessions whose clients
+   * record their sequence numbers.
+   */
   #checkStrangers(changes: readonly OperationRecord[]): void {
     const asked = new Set(changes.filter(({ seq }) => seq > 0).map(identity));
     const sessions = new Set(changes.filter(({ seq }) => seq > 0).map(({ session }) => session));
@@ -109,7 +116,10 @@ class Settling {
   }
 }
 
-/** What has no content of its own is told apart by its session. */
+/**
+ * Returns a key for a command's content. Commands without a payload are distinguished by their
+ * session.
+ */
 function contentOf({ body, session }: Pick<AppliedEntry, 'body' | 'session'>): string {
   const isBare = body.kind === 'closeSession' || body.kind === 'skip';
   return isBare ? `${body.kind} of ${session}` : keyOf(body);
@@ -121,7 +131,7 @@ function isSame(operation: OperationRecord, entry: AppliedEntry): boolean {
   return asked.type === 'change' && keyOf(asked.body) === keyOf(entry.body);
 }
 
-/** A retry is the same request. */
+/** Returns a key that is the same for a request and its retries. */
 function identity({ id, session, seq }: OperationRecord): string {
   return seq > 0 ? `${session}/${seq}` : `#${id}`;
 }

@@ -1,13 +1,15 @@
 /**
- * Whether what clients saw can have been one tree (contract C2, C3), without believing any revision: the slow way, and
- * a second opinion to what is judged by revisions. What takes too many steps is left undecided, and counted.
+ * Black-box linearizability checker: tests whether the results that clients saw are consistent with
+ * a single tree (contract C2, C3), without trusting any revision. It is slow, and serves as a
+ * cross-check of the revision-based checkers. Partitions that need too many search steps are
+ * counted as undecided.
  */
 import type { Checker, History, Violation } from './history.js';
 import { partsOf } from './wgl/partitions.js';
 import { search } from './wgl/search.js';
 
 const RULE = 'I20 black box';
-/** A part with more is not sampled: nobody waits for it. */
+/** A partition with more operations is skipped, because checking it would take too long. */
 const OPERATIONS_MAX = 1_500;
 const STEPS_MAX = 20_000;
 

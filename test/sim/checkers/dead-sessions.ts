@@ -1,9 +1,15 @@
-/** Once all is well, what belongs to nobody goes in time (contract S8, I13): a dead client's session ends. */
+/**
+ * Checks that a dead client's session expires in time once all faults have healed (contract S8,
+ * I13).
+ */
 import type { Checker, SessionRecord } from './history.js';
 import { replayOf } from './model/replay.js';
 import { RATE_ERROR } from './session-ends.js';
 
-/** An election, the countdowns of a new leader, and the ticks until an end is proposed. */
+/**
+ * Time allowed for an election, the new leader's expiry timers, and the ticks until the expiry is
+ * proposed.
+ */
 const SLACK_MS = 3_000;
 
 export const deadSessions: Checker = (history) => {
@@ -20,7 +26,9 @@ export const deadSessions: Checker = (history) => {
   });
 };
 
-/** Since when nobody keeps it alive; Infinity: somebody may. */
+/**
+ * Returns the time since which no client has kept the session alive, or Infinity if one still may.
+ */
 function deadMs({ diedMs, touches, told }: SessionRecord): number {
   const died = diedMs ?? (told === undefined ? Infinity : told.atMs);
   return touches.reduce((last, { sentMs }) => Math.max(last, sentMs), died);

@@ -1,13 +1,14 @@
 /**
- * Every call ends by its deadline, whatever happens to the cluster (contract 4, C7), and nothing stays open
- * beyond it at the end. A call whose client died meanwhile has nobody who waits for it.
+ * Checks that every call ends by its deadline whatever happens to the cluster (contract 4, C7), and
+ * that no call is still open past its deadline when the run ends. A call stops counting when its
+ * client dies.
  */
 import type { Checker, History, OperationRecord, Violation } from './history.js';
 
 const RULE = 'I21 deadline';
-/** The caller's own clock may be off by so much… */
+/** The maximum relative rate error of the caller's clock. */
 const RATE_ERROR = 0.05;
-/** …and its process may be busy for so long when the time has come. */
+/** How long the caller's process may be busy when a deadline expires. */
 const BUSY_MS = 200;
 
 export const deadlines: Checker = (history) => {
@@ -33,7 +34,7 @@ function late({ startMs, timeoutMs }: OperationRecord, endMs: number): string {
   return `${(endMs - startMs).toFixed(0)} ms, and was to wait ${timeoutMs}`;
 }
 
-/** Told of the client, or of its sessions. */
+/** Returns when each client died, as recorded for the client or for any of its sessions. */
 export function deathsOf(
   history: Pick<History, 'sessions' | 'deaths'>,
 ): ReadonlyMap<string, number> {

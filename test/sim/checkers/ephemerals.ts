@@ -1,6 +1,7 @@
 /**
- * What a session owns lives and dies with it (contract S1, S12, I12): ephemeral nodes vanish for allowed causes
- * only, all of a session's at the revision that ends it, and none is made by a session that is over.
+ * Checks that ephemeral nodes live and die with their session (contract S1, S12, I12). They are
+ * deleted only for allowed causes, all nodes of a session are deleted at the revision that ends it,
+ * and an ended session creates none.
  */
 import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import type { Checker, Violation } from './history.js';
@@ -15,7 +16,7 @@ const CAUSES: ReadonlySet<TreeEvent['cause']> = new Set([
   'revoke',
   'restore',
   'loss',
-  // Of a suspect, by whoever makes its node anew.
+  // A suspect's node is deleted when a client creates it again.
   'takeover',
 ]);
 
@@ -79,7 +80,7 @@ class Owners {
       this.#problem(`${left} is there after ${revision}, when its session ${owner} ended`);
   }
 
-  /** Those of sessions that ended without a word about any of their nodes. */
+  /** Reports the nodes of ended sessions for which no delete event was emitted. */
   outliving(): readonly Violation[] {
     return [...this.#ended].flatMap(([owner, { revision }]) => {
       const [left] = this.#paths.get(owner) ?? [];

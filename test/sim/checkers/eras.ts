@@ -1,6 +1,7 @@
 /**
- * Parts what clients saw of clusters that stood in one place, one after the other: each part is judged by its own
- * truth. Revisions, sessions and tokens of one say nothing in another, and may be the same numbers.
+ * Splits the client history of a run in which several clusters served the same addresses one after
+ * another, so that each era is checked against its own ground truth. Revisions, sessions and tokens
+ * of one era mean nothing in another, and may have the same numbers.
  */
 import type { History, OperationRecord } from './history.js';
 import type { Era } from './steps.js';
@@ -9,7 +10,9 @@ interface Told {
   readonly history?: string | undefined;
 }
 
-/** `all`: with whatever truth. */
+/**
+ * Returns the part of the history that belongs to one era, combined with that era's ground truth.
+ */
 export function seenIn(era: Era, all: Omit<History, 'truth'>): History {
   const { history, truth, endedMs } = era;
   const { operations, watches, sessions, grants } = all;
@@ -25,12 +28,18 @@ export function seenIn(era: Era, all: Omit<History, 'truth'>): History {
   return endedMs === undefined ? seen : endedAt(endedMs, seen);
 }
 
-/** It may have been done wherever its client came, unless it was asked in a session: that is of one cluster. */
+/**
+ * Returns whether an unfinished operation may have been applied by any of the clusters. An
+ * operation in a session cannot, because a session belongs to one cluster.
+ */
 function isOpen({ endMs, session }: OperationRecord): boolean {
   return endMs === undefined && session === 0;
 }
 
-/** It was never healed. What its successor says of its sessions, that they are over, is no word of its own. */
+/**
+ * Ends an era's history at `endMs`, without healing. Session expiries that the successor cluster
+ * reported later are dropped, because they did not come from this cluster.
+ */
 function endedAt(endMs: number, seen: History): History {
   const sessions = seen.sessions.map((session) => {
     const { told } = session;

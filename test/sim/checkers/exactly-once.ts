@@ -1,13 +1,14 @@
 /**
- * One result for each (session, seq), however often and wherever it is asked for (contract C6, I14). That it was
- * applied once is held against the truth elsewhere; this believes only what clients were told.
+ * Checks that each (session, seq) has one result, however often and on whichever member it is
+ * retried (contract C6, I14). It uses only the results that clients received; another checker
+ * verifies against the log that the write was applied once.
  */
 import type { Checker, OperationRecord, Violation } from './history.js';
 import { outcomeDifference } from './model/equal.js';
 
 const RULE = 'I14 exactly once';
 
-/** Answers to the attempt, not to the request. */
+/** Error codes that reject one attempt and are not the result of the request itself. */
 const NO_RESULTS: ReadonlySet<string> = new Set([
   'SESSION_EXPIRED',
   'MOVED',

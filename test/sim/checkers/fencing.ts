@@ -1,7 +1,7 @@
 /**
- * What one client holds nobody else holds (contract L1, L2, I19), as far as their applications know: from the grant
- * until it is given back, or until its holder was told that it is lost. Tokens rise with every grant, and whoever
- * holds it is turned away by no register.
+ * Checks mutual exclusion and fencing tokens (contract L1, L2, I19) as applications see them. A
+ * client holds a resource from the grant until it releases it or is notified that it was lost.
+ * Tokens increase with every grant, and a fenced register never rejects the current holder.
  */
 import { deathsOf } from './deadlines.js';
 import type { Checker, GrantRecord, History, Violation } from './history.js';
@@ -26,7 +26,10 @@ export const fencing: Checker = (history) => {
 
 type Until = (grant: GrantRecord) => number;
 
-/** A dead client holds nothing. */
+/**
+ * Returns a function that gives the time at which a grant ended: by release, by loss, or by the
+ * death of its client.
+ */
 function endsOf(history: History): Until {
   const deaths = deathsOf(history);
   return ({ client, releasedMs, lostMs }) =>
@@ -48,7 +51,10 @@ function holders(grants: readonly GrantRecord[], untilMs: Until): Violation[] {
   return found;
 }
 
-/** It has seen the tokens of all who came before, and rightly turns away only what is older. */
+/**
+ * Checks the fenced register, which has seen the tokens of all earlier users and must reject
+ * exactly the older ones.
+ */
 function atRegister(grants: readonly GrantRecord[], untilMs: Until): Violation[] {
   const uses = grants.flatMap((grant) => grant.uses.map((use) => ({ grant, ...use })));
   uses.sort((a, b) => a.atMs - b.atMs);

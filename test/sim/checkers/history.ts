@@ -1,8 +1,8 @@
 /**
- * What was seen from outside, in virtual time or of real processes, in one form, so that the same checkers judge
- * both. A history is plain data: whoever records it believes nothing and leaves nothing out. All times are
- * milliseconds of one clock that neither drifts nor jumps; all places are counted per client, in the order in
- * which its application was shown things.
+ * The history of a test run as clients observed it. Simulated and real-process runs use the same
+ * format, so that the same checkers verify both. A history is plain data: the recorder interprets
+ * nothing and omits nothing. All times are milliseconds on one clock that neither drifts nor jumps.
+ * `clientOrder` numbers are per client, in the order in which its application received things.
  */
 
 import type { CommandBody } from '../../../src/model/command.js';
@@ -17,36 +17,54 @@ export interface History {
   readonly watches: readonly WatchRecord[];
   readonly sessions: readonly SessionRecord[];
   readonly grants: readonly GrantRecord[];
-  /** Clients whose process ended, and when; those of whose sessions that is told as well may be left out. */
+  /**
+   * When each client's process died. Clients whose session records contain that time may be
+   * omitted.
+   */
   readonly deaths?: ReadonlyMap<string, number>;
   readonly truth: Truth;
-  /** When recording ended: nothing is said about what was open less long than its deadline. */
+  /**
+   * When recording ended. Operations that were open for less than their timeout at that point are
+   * not judged.
+   */
   readonly endMs: number;
-  /** All faults were over then; undefined: they went on to the end, and nothing need have come right. */
+  /**
+   * When all faults had healed. If undefined, faults continued to the end, and recovery is not
+   * required.
+   */
   readonly healedMs: number | undefined;
-  /** How long the process that recorded was too busy to notice anything, at worst; unset: never. */
+  /**
+   * The longest time that the recording process was too busy to observe anything. Unset means
+   * never.
+   */
   readonly busyMs?: number;
 }
 
-/** What really happened, from the log or from watches that together missed nothing. */
+/** What actually happened, taken from the log or from watches that together missed no event. */
 export interface Truth {
-  /** Every change at the revisions in (from, to], in order; a revision without changes has no batch. */
+  /**
+   * The start of the revision range (from, to]. `batches` holds every change in that range in
+   * order; a revision without changes has no batch.
+   */
   readonly from: number;
   readonly to: number;
   readonly batches: readonly EventBatch[];
-  /** Nodes as of `from`; empty when that is the beginning. */
+  /** The nodes as of revision `from`. Empty if the range starts at the beginning. */
   readonly base: readonly TreeNode[];
-  /** Nodes as of `to`, read from a member at the end. */
+  /** The nodes as of revision `to`, read from a member at the end of the run. */
   readonly final: readonly TreeNode[];
-  /** Every entry in (from, to] as it was applied; undefined where only events can be seen (real processes). */
+  /**
+   * Every entry in (from, to] as it was applied. Undefined for real processes, where only events
+   * are observable.
+   */
   readonly entries: readonly AppliedEntry[] | undefined;
 }
 
-/** One entry of the log and what applying it answered. */
+/** One log entry and the outcome of applying it. */
 export interface AppliedEntry {
   readonly revision: number;
   readonly term: number;
-  /** 0: none. */
+  /** The session id, or 0 for none. */
   readonly session: number;
   readonly epoch: number;
   readonly seq: number;
@@ -54,7 +72,7 @@ export interface AppliedEntry {
   readonly outcome: Outcome;
   /** When a member first applied it. */
   readonly appliedMs: number;
-  /** The leader's time on it, by whatever its wall clock said. */
+  /** The entry's timestamp, from the leader's possibly skewed wall clock. */
   readonly time: number;
 }
 
@@ -67,59 +85,71 @@ export type Asked =
     };
 
 export type Seen =
-  /** A change was applied; refusals are outcomes too. */
+  /** A write was applied. A rejection by the state machine is an outcome too. */
   | {
       readonly type: 'outcome';
       readonly outcome: Outcome;
-      /** 0: the caller is not told. */
+      /** The revision of the write, or 0 if the caller does not receive it. */
       readonly revision: number;
     }
-  /** `revision` undefined: the caller is not told (a read through the SDK); then it is judged by content. */
+  /**
+   * A read returned. If the caller receives no revision, as with SDK reads, the read is checked by
+   * its content.
+   */
   | { readonly type: 'answer'; readonly answer: Answer; readonly revision: number | undefined }
   | {
       readonly type: 'failure';
       readonly code: ErrorCode;
-      /** `not-applied` is a promise; `unknown` is none. */
+      /** `not-applied` guarantees that the write had no effect. `unknown` guarantees nothing. */
       readonly outcome: FailureOutcome;
     };
 
-/** One call of one client, from its beginning to the answer that its application got. */
+/** One call by one client, from its start to the result that the application received. */
 export interface OperationRecord {
-  /** Unique in the history, in order of beginning. */
+  /** An id that is unique in the history, assigned in start order. */
   readonly id: number;
   readonly client: string;
-  /** Whose revisions it names, as members say it; unset: it may have reached any cluster that stood there. */
+  /**
+   * The cluster epoch of the operation's revisions, as reported by members. If unset, it may have
+   * reached any cluster at those addresses.
+   */
   readonly history?: string | undefined;
-  /** 0: outside of any session. */
+  /** The session id, or 0 for a sessionless operation. */
   readonly session: number;
-  /** 0: not known (the SDK keeps it to itself) or none. */
+  /** The session sequence number, or 0 if there is none or the SDK does not expose it. */
   readonly seq: number;
   readonly asked: Asked;
   readonly startMs: number;
-  /** How long its caller wanted to wait. */
+  /** The caller's timeout for the operation. */
   readonly timeoutMs: number;
-  /** undefined: no answer by the end of the history. */
+  /** When the operation completed. Undefined if it was still pending when recording ended. */
   readonly endMs: number | undefined;
   readonly seen: Seen | undefined;
-  /** When its client's application was shown the answer, among the other things it was shown; 0 while open. */
+  /**
+   * The position of the result among everything that the client's application received. 0 while the
+   * operation is pending.
+   */
   readonly place: number;
 }
 
-/** One watch of one client over all its connections. */
+/** One watch of one client, across all its reconnections. */
 export interface WatchRecord {
   readonly client: string;
   readonly history?: string | undefined;
-  /** 0: outside of any session. */
+  /** The session id, or 0 for a sessionless watch. */
   readonly session: number;
   readonly path: string;
   readonly scope: 'node' | 'children' | 'subtree';
-  /** A revision: everything after it was asked for. */
+  /** Where the watch starts. A number requests all events after that revision. */
   readonly start: 'now' | 'snapshot' | number;
   readonly startMs: number;
   readonly items: readonly WatchItem[];
-  /** How it ended; undefined: it never did. Anything but `closed` by its client must have a code that says why. */
+  /**
+   * How the watch ended, or undefined if it never did. Unless its client closed it, this must be an
+   * error code.
+   */
   readonly end: 'closed' | ErrorCode | undefined;
-  /** False where the reader may have been shown less than was sent (a client that died). */
+  /** False if the application may have received less than was sent, because its client died. */
   readonly isComplete: boolean;
 }
 
@@ -134,65 +164,85 @@ export type WatchItem =
       readonly type: 'snapshot';
       readonly revision: number;
       readonly nodes: readonly TreeNode[];
-      /** It replaces what was missed. */
+      /** True for a resync snapshot, which replaces missed events. */
       readonly resync: boolean;
     })
-  /** Everything up to `revision` has been shown. */
+  /** All events up to `revision` have been delivered. */
   | (Item & { readonly type: 'bookmark'; readonly revision: number })
   | (Item & { readonly type: 'stale' })
-  /** A new connection: it asked for everything after `revision` (0: a snapshot). */
+  /**
+   * The watch resumed on a new connection and requested all events after `revision`, or a snapshot
+   * if that is 0.
+   */
   | (Item & { readonly type: 'resumed'; readonly revision: number });
 
-/** One session as its client knows it. */
+/** One session as its client observed it. */
 export interface SessionRecord {
   readonly client: string;
   readonly history?: string | undefined;
   readonly session: number;
   readonly timeoutMs: number;
-  /** 0: none. */
+  /** The grace period after a disconnect, or 0 for none. */
   readonly graceMs: number;
   readonly openedMs: number;
-  /** Signs of life that were acknowledged: when sent, when the acknowledgement was shown. In order. */
+  /**
+   * The acknowledged heartbeats in order, with the times at which each was sent and acknowledged.
+   */
   readonly touches: readonly { readonly sentMs: number; readonly ackedMs: number }[];
-  /** When its own side closed a connection that was, or may have been, attached; with its epoch, 0 if unknown. */
+  /**
+   * When the client closed a connection that was, or may have been, attached. The attach epoch is 0
+   * if unknown.
+   */
   readonly closes: readonly { readonly atMs: number; readonly epoch: number }[];
   readonly states: readonly {
     readonly state: 'CONNECTED' | 'SUSPENDED' | 'LOST';
     readonly atMs: number;
   }[];
-  /** It asked for the session's end then. */
+  /** When the client asked to close the session. */
   readonly closeAskedMs: number | undefined;
-  /** It was told that the session is over, and why. */
+  /** When the client was notified that the session had ended, and the cause. */
   readonly told: { readonly atMs: number; readonly cause: string } | undefined;
-  /** Its process ended, was stopped for good, or stopped caring. */
+  /** When the client's process exited, was stopped permanently, or abandoned the session. */
   readonly diedMs: number | undefined;
-  /** When its process stood still, and nobody there could be told anything; unset: never. */
+  /**
+   * The periods in which the client's process was paused and could not be notified. Unset means
+   * never.
+   */
   readonly standstills?: readonly { readonly fromMs: number; readonly toMs: number }[];
 }
 
-/** One time that a client held something exclusive, as its application knows it. */
+/** One period in which a client held an exclusive resource, as its application observed it. */
 export interface GrantRecord {
   readonly client: string;
   readonly history?: string | undefined;
-  /** What was held: a lock's or an election's path. */
+  /** The path of the lock or election that was held. */
   readonly resource: string;
-  /** The fencing token: parts compared one after the other. */
+  /** The fencing token, whose parts are compared lexicographically. */
   readonly token: readonly number[];
   readonly grantedMs: number;
-  /** Its holder asked to give it up. */
+  /** When the holder asked to release the resource. */
   readonly releasedMs: number | undefined;
-  /** Its holder was told that it may be another's. */
+  /** When the holder was notified that it may have lost the resource. */
   readonly lostMs: number | undefined;
-  /** What it did with the token at a register that turns away tokens older than one it has seen. */
+  /**
+   * The holder's uses of its token at a fenced register, which rejects tokens older than one that
+   * it has seen.
+   */
   readonly uses: readonly { readonly atMs: number; readonly accepted: boolean }[];
 }
 
-/** Something that must not have happened. */
+/** A violation of a guarantee or invariant. */
 export interface Violation {
-  /** Which promise, as docs/internals/guarantees.md names it, or which invariant: "I16 gapless". */
+  /**
+   * The violated guarantee, as named in docs/internals/guarantees.md, or the invariant, such as
+   * "I16 gapless".
+   */
   readonly rule: string;
   readonly text: string;
 }
 
-/** Pure: the same history, the same verdict. A history it cannot judge is a violation, never silence. */
+/**
+ * A pure function that checks a history. A history that it cannot evaluate must yield a violation,
+ * never an empty result.
+ */
 export type Checker = (history: History) => readonly Violation[];

@@ -1,4 +1,7 @@
-/** All that is judged from a history: one promise a file. Whoever runs a cluster calls `judge` at the end. */
+/**
+ * All history checkers, one guarantee per file. Every test that runs a cluster calls `checkHistory`
+ * at the end.
+ */
 import { acknowledged } from './acknowledged.js';
 import { blackBox } from './black-box.js';
 import { deadSessions } from './dead-sessions.js';
@@ -16,7 +19,7 @@ import { sessionOrder } from './session-order.js';
 import { stateMachine } from './state-machine.js';
 import { WATCH_CHECKERS } from './watches/index.js';
 
-/** By name: `checker.name`. */
+/** The checkers, each identified by its function name. */
 export const CHECKERS: readonly Checker[] = [
   stateMachine,
   acknowledged,
@@ -35,7 +38,7 @@ export const CHECKERS: readonly Checker[] = [
   deadlines,
 ];
 
-/** Empty: every promise that can be seen from outside was kept. */
+/** Runs all checkers. An empty result means that every externally observable guarantee held. */
 export function judge(history: History): readonly Violation[] {
   return CHECKERS.flatMap((checker) => checker(history));
 }

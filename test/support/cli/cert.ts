@@ -11,7 +11,7 @@ export function setUpCertCommand() {
   const pathOf = (name: string) => join(dir, name);
   const textOf = (name: string) => readFileSync(pathOf(name), 'utf8');
 
-  /** What it prints. */
+  /** Runs `rollcall cert` with the given arguments and returns its output. */
   async function cert(...line: string[]): Promise<string> {
     let printed = '';
     const take = (text: unknown) => {

@@ -1,6 +1,9 @@
 /** Text that must be escaped before it reaches a terminal. */
 
-/** C0, C1, a direction override, a line separator, and one beyond sixteen bits. */
+/**
+ * Samples with C0 and C1 control characters, a bidirectional override, a line separator, and a
+ * format character outside the Basic Multilingual Plane.
+ */
 export const TEXTS = [
   '\u001b[31m',
   '\u009b31m',

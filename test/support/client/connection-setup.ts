@@ -1,4 +1,4 @@
-/** A connection to members in memory, for the tests of what it does. */
+/** Sets up an SDK connection to a fake in-memory cluster, for unit tests of the connection. */
 import { getEventListeners } from 'node:events';
 import { Connection, type ConnectionOptions } from '../../../src/client/core/connection.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
@@ -76,7 +76,7 @@ export function failure(call: Promise<unknown>): Promise<RollcallError> {
   );
 }
 
-/** How many wait for it to abort. */
+/** Returns a function that counts the abort listeners currently attached to the signal. */
 export function countListeners(signal: AbortSignal): () => number {
   return () => getEventListeners(signal, 'abort').length;
 }

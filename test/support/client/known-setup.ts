@@ -1,4 +1,4 @@
-/** What is known of one service, fed by hand: its watch, its reads and its clock are the test's. */
+/** Test setup for the SDK's service cache. The test controls the cache's watch, reads and clock. */
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import type { SavedRolls } from '../../../src/client/discovery/disk-cache.js';
 import { KnownRoll } from '../../../src/client/discovery/service-cache.js';
@@ -65,23 +65,23 @@ export function idsOf(instances: readonly Instance[]): string {
   return instances.map(({ id }) => id).join('');
 }
 
-/** In the order of their letters. */
+/** Builds the node of an instance. Instances are ordered by the first letter of their ID. */
 export function node(id: string, fields: Partial<InstanceSpec> = {}): wire.Node {
   const place = { createRevision: asRevision(1), ordinal: id.charCodeAt(0) };
   const made = instanceNode({ service: 's', id, port: id.charCodeAt(0), ...fields }, place);
   return { ...made, stat: made.stat as unknown as wire.Stat, nullData: false };
 }
 
-/** One node for each letter. */
+/** Builds one instance node for each letter of `ids`. */
 export const nodes = (ids: string): wire.Node[] => [...ids].map((id) => node(id));
 
-/** As it comes back with a backup. */
+/** Builds the node of a suspect instance, as restored from a backup. */
 export function suspect(id: string, fields?: Partial<InstanceSpec>): wire.Node {
   const known = node(id, fields);
   return { ...known, data: suspectData(known.data)! };
 }
 
-/** A listed suspect whose session timed out. */
+/** Builds the node of a listed suspect instance whose session timed out. */
 export function timedOut(id: string): wire.Node {
   const known = node(id);
   return { ...known, data: suspectData(known.data, { source: 'session' })! };

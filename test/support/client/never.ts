@@ -1,8 +1,8 @@
-/** What a hung member does with a call of its own. */
+/** Simulates a unary call to a hung member. */
 import type { AskTerms } from '../../../src/client/core/channel.js';
 import { RollcallError } from '../../../src/model/errors.js';
 
-/** Never answers; fails when nobody waits any more. */
+/** Never resolves. Rejects with TIMEOUT when the call times out or is aborted. */
 export function never({ signal, timeoutMs }: AskTerms): Promise<never> {
   return new Promise((_, reject) => {
     const end = (): void => {

@@ -1,4 +1,7 @@
-/** Locks and elections with short sessions, and what their tests look at: the line in the tree. */
+/**
+ * Test setup for locks and elections: short session timeouts, and helpers to inspect the wait queue
+ * in the tree.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { systemEntropy } from '../../../src/client/core/random.js';
@@ -9,7 +12,7 @@ import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { PATIENCE_MS } from '../patience.js';
 
-/** The shortest that the cluster allows. */
+/** The shortest session timeout that the cluster allows. */
 export const SHORT_MS = 2_000;
 
 const silent = {
@@ -19,7 +22,7 @@ const silent = {
   error: () => undefined,
 };
 
-/** As a client makes it, but for the timeout of the session. */
+/** Builds the recipe dependencies as the client does, but with a short session timeout. */
 export function hostOf(client: Client, options: SessionOptions = {}): RecipeHost {
   const session = new SharedSession(() => client.session({ timeoutMs: SHORT_MS, ...options }));
   const chance = { time: systemTime, entropy: systemEntropy };
@@ -38,7 +41,7 @@ export function hostOf(client: Client, options: SessionOptions = {}): RecipeHost
   };
 }
 
-/** Names of those who stand in line. */
+/** Returns the paths of the nodes in a wait queue. */
 export async function lineOf(client: Client, path: string): Promise<readonly string[]> {
   try {
     return (await client.list(path)).nodes.map((node) => node.path);
@@ -53,7 +56,10 @@ export async function untilInLine(client: Client, path: string, count: number): 
     .toBe(count);
 }
 
-/** A resource that does what mutual exclusion outside the cluster needs: it refuses lower tokens. */
+/**
+ * An external resource protected by fencing tokens. It rejects any token lower than the highest
+ * that it has seen, as mutual exclusion outside the cluster requires.
+ */
 export class Resource {
   highest = 0;
   refused = 0;
@@ -61,7 +67,7 @@ export class Resource {
   #users = 0;
   overlaps = 0;
 
-  /** One use that takes a while, given up when the signal says so. */
+  /** Uses the resource for `ms` milliseconds. The use ends early when the signal aborts. */
   async use(token: number, signal: AbortSignal, ms: number): Promise<void> {
     if (token < this.highest) {
       this.refused++;
@@ -71,7 +77,7 @@ export class Resource {
     this.taken++;
     if (++this.#users > 1) this.overlaps++;
     const left = (): void => void this.#users--;
-    // At the very moment of the loss, not a turn later.
+    // Release synchronously when the lock is lost, not in a later event-loop iteration.
     signal.addEventListener('abort', left, { once: true });
     await sleep(ms);
     if (signal.aborted) return;

@@ -1,4 +1,4 @@
-/** Saved lists in a folder of the test's own. */
+/** Test setup for the SDK's disk cache of instance lists, in a temporary directory. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ export function roll(fields: Partial<SavedRoll> = {}): SavedRoll {
   return { ...known, settings: SILENT, instances: instances('abc'), ...fields };
 }
 
-/** A client's keeper, over a folder that others may use too. */
+/** Creates one client's disk cache in a directory that other clients may share. */
 export function keeping(folder: string, { time = new TestTime(), history = HISTORY } = {}) {
   const log = new TestLog();
   const keeper = new RollKeeper(new RollFiles(folder), { time, log, history: () => history });
@@ -36,7 +36,10 @@ export function keeping(folder: string, { time = new TestTime(), history = HISTO
   return { keeper, time, log, read };
 }
 
-/** What there is at a time, and how often it was asked for. */
+/**
+ * Creates a source of the instance list to save. The test can change the current list and see how
+ * often it was read.
+ */
 export function source(kept: SavedRoll | undefined) {
   const source = { kept, taken: 0 };
   const take = () => {

@@ -1,4 +1,7 @@
-/** A clock that only moves when told, and choices without chance. */
+/**
+ * A fake clock that advances only when the test advances it, and a deterministic source of
+ * randomness.
+ */
 import type { Random, Time } from '../../../src/lib/environment.js';
 
 export class TestTime implements Time {
@@ -38,7 +41,10 @@ export class TestTime implements Time {
     this.after(0, run);
   }
 
-  /** Timers ring at their time, and what they set off is done before the clock moves on. */
+  /**
+   * Advances the clock. Each timer fires at its due time, and the async work that it starts settles
+   * before the clock moves on.
+   */
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms;
     await settle();
@@ -55,7 +61,7 @@ export class TestTime implements Time {
     this.#nowMs = endMs;
   }
 
-  /** Jumps without ringing anything on the way: the process was stopped. */
+  /** Simulates a paused process: the clock jumps ahead, and overdue timers fire only afterwards. */
   async stall(ms: number): Promise<void> {
     this.#nowMs += ms;
     await this.advance(0);
@@ -66,5 +72,8 @@ export async function settle(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** The first of a few, the middle of a range. */
+/**
+ * Deterministic `Random` that picks the first of fewer than 8 choices, and the midpoint of a larger
+ * range.
+ */
 export const firstChoice: Random = { below: (bound) => (bound < 8 ? 0 : bound >> 1) };

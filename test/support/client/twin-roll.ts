@@ -1,4 +1,7 @@
-/** The roll of a cluster in memory: who claims which id, and changes by claim or by owner. */
+/**
+ * The service catalog of the fake cluster. It tracks which session owns each instance ID, and
+ * checks the incarnation or the owner on changes.
+ */
 import type { Operation, Outcome, TwinCluster } from './twin.js';
 import { problem } from './twin-stat.js';
 

@@ -1,4 +1,4 @@
-/** What is known of a node, before anything is. */
+/** Node stat with every field set to zero. */
 import type * as wire from '../../../src/gen/index.js';
 
 export const NO_STAT: wire.Stat = {

@@ -1,6 +1,7 @@
 /**
- * A cluster in memory for tests of the client: members that share one state, keep the rules of sessions
- * (attach epochs, seqs, first results), and can be refused, hung or cut off.
+ * A fake in-memory cluster for client tests. Its members share one state and follow the session
+ * protocol: attach epochs, sequence numbers, and replaying the first result for a retry. A test can
+ * make a member refuse connections, hang or crash.
  */
 
 import type {
@@ -22,7 +23,7 @@ import { NO_STAT, problem } from './twin-stat.js';
 interface StoredSession {
   readonly id: number;
   epoch: number;
-  /** First results by seq. */
+  /** The first result for each sequence number, which is returned again when the client retries. */
   readonly results: Map<number, Outcome>;
 }
 
@@ -42,7 +43,10 @@ export class TwinCluster {
   readonly members = new Map<string, TwinMember>();
   /** Registered instances by path. */
   readonly roll = new Map<string, Claimed>();
-  /** Changes that were applied, in order: each exactly once, or the client failed. */
+  /**
+   * The applied writes, in order. A write that appears twice means that the client broke
+   * exactly-once delivery.
+   */
   readonly applied: string[] = [];
 
   constructor(endpoints: readonly string[]) {
@@ -55,7 +59,7 @@ export class TwinCluster {
 
   readonly open = (endpoint: string): Channel => this.member(endpoint).connect();
 
-  /** The member that has streams. */
+  /** The member on which the client has open streams. */
   get serving(): TwinMember | undefined {
     return [...this.members.values()].find(({ streams }) => streams.size > 0);
   }
@@ -96,27 +100,39 @@ export class TwinMember {
   readonly endpoint: string;
   readonly cluster: TwinCluster;
   readonly streams = new Set<TwinStream>();
-  /** Refuses connections. */
+  /** If true, the member refuses connections. */
   isDown = false;
-  /** It takes requests and answers none. */
+  /** If true, the member accepts stream requests but never responds, as if it had no leader. */
   hasNoLeader = false;
-  /** Opening a session is refused with this code. */
+  /** If set, opening or attaching a session fails with this error code. */
   refusesSessions: string | undefined;
   #isHung = false;
-  /** Breaks the stream after it has taken something about this path, or anything at all. */
+  /**
+   * If set, the stream breaks after the member has processed an operation on this path. `*` matches
+   * any operation.
+   */
   garbles: string | undefined;
-  /** Watches are refused with this code. */
+  /** If set, starting a watch fails with this error code. */
   refusesWatches: string | undefined;
-  /** Turns away this many changes, and with the first all that follow until it comes again. */
+  /**
+   * Number of writes to reject with OVERLOADED. After a rejection, all later writes are rejected
+   * too until the client resends the rejected one.
+   */
   turnsAway = 0;
-  /** Was told to stop: whatever is asked from now on is turned away, answers to what came before still go out. */
+  /**
+   * If true, the member is shutting down: it rejects new requests but still sends the responses to
+   * earlier ones.
+   */
   isLeaving = false;
   connections = 0;
-  /** It was founded anew, or belongs to others; undefined: as its cluster. */
+  /**
+   * The member's cluster epoch, if it was bootstrapped again or belongs to another cluster.
+   * Undefined means the epoch of its cluster.
+   */
   history: History | undefined;
   readonly frames: Frame[] = [];
   readonly channels = new Set<TwinChannel>();
-  /** Answers to calls of their own, by the path of the method. */
+  /** Handlers for unary calls, by method path. */
   readonly answers = new Map<string, (request: unknown) => unknown>([
     [
       services.Cluster.Status.path,
@@ -124,7 +140,7 @@ export class TwinMember {
     ],
     [services.Cluster.Members.path, () => ({ members: [] })],
   ]);
-  /** Paths of the calls of their own that came. */
+  /** Method paths of the unary calls received, in order. */
   readonly asked: string[] = [];
 
   constructor(cluster: TwinCluster, endpoint: string) {
@@ -132,7 +148,7 @@ export class TwinMember {
     this.endpoint = endpoint;
   }
 
-  /** Takes everything, answers nothing, and goes on where it was when it wakes. */
+  /** A hung member accepts all input without responding, and processes it when it resumes. */
   get isHung(): boolean {
     return this.#isHung;
   }
@@ -151,7 +167,7 @@ export class TwinMember {
     return channel;
   }
 
-  /** As a crash: every connection is gone at once. */
+  /** Simulates a crash: all connections fail at once. */
   crash(): void {
     this.isDown = true;
     for (const channel of [...this.channels]) channel.fail();
@@ -256,14 +272,14 @@ class TwinStream implements ChannelStream {
     else queueMicrotask(() => this.deliver(items));
   };
 
-  /** The client could not take what came. */
+  /** Ends the stream with a protocol error, as if the client had received an invalid message. */
   break(): void {
     if (this.#isClosed) return;
     this.close();
     this.#handler.ended(new RollcallError('PROTOCOL', 'no message', { outcome: 'unknown' }));
   }
 
-  /** It was meant for another history. */
+  /** Ends the stream with WRONG_CLUSTER, because the client expected another cluster epoch. */
   refuse(): void {
     const error = new RollcallError('WRONG_CLUSTER', 'meant for another');
     this.#member.streams.delete(this);

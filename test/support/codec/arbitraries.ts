@@ -1,4 +1,7 @@
-/** Random but valid runs, configurations and messages, for the codecs' round trips. */
+/**
+ * fast-check arbitraries for valid log batches, Raft configurations and Raft messages, used in
+ * codec round-trip tests.
+ */
 import fc from 'fast-check';
 import { encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
@@ -92,7 +95,7 @@ function offsetsOf(entries: readonly Uint8Array[]): Uint32Array {
   return offsets;
 }
 
-/** Two runs that follow `prevIndex`, terms not falling. */
+/** Up to three consecutive log batches that follow `prevIndex`, with increasing terms. */
 function anyRunsAfter(prevIndex: number): fc.Arbitrary<Run[]> {
   return fc.array(anyRun(fc.constant(1)), { maxLength: 3 }).map((runs) => {
     let next = prevIndex + 1;

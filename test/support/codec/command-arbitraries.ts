@@ -1,4 +1,6 @@
-/** Arbitrary bodies, stats and outcomes within the limits. */
+/**
+ * fast-check arbitraries for command bodies, node stats and outcomes that respect the size limits.
+ */
 import fc from 'fast-check';
 import type { CommandBody, Guard } from '../../../src/model/command.js';
 import { REFUSAL_CODES } from '../../../src/model/errors.js';
@@ -8,7 +10,7 @@ import type { Outcome } from '../../../src/model/outcome.js';
 import { nameProblem } from '../../../src/model/path.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
-/** What nobody says does not stand in the log. */
+/** The actor is never empty, because empty audit information is not written to the log. */
 const anyBy = fc.record({ actor: fc.string({ minLength: 1 }), reason: fc.string() });
 const revision = count.map(asRevision);
 const session = count.map(asSessionId);

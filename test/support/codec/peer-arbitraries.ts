@@ -1,4 +1,4 @@
-/** Arbitrary messages between members, and their bytes. */
+/** fast-check arbitraries for peer messages between members, and a helper that encodes them. */
 import fc from 'fast-check';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer.js';

@@ -1,4 +1,4 @@
-/** Arbitrary rows of a checkpoint, and their bytes. */
+/** fast-check arbitraries for checkpoint rows, and a helper that encodes them. */
 
 import fc from 'fast-check';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
@@ -42,7 +42,7 @@ export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
   }),
 );
 
-/** A value that a node had. */
+/** A row of the value history: a previous version of a node. */
 const pastRow: fc.Arbitrary<StateRow> = fc
   .record({
     table: fc.constant('past' as const),

@@ -1,6 +1,7 @@
 /**
- * One reader for each protocol. A reader turns what the protocol says about a service into the
- * endpoints that an ordinary client of it would call. It applies no routing rule of its own.
+ * One reader per protocol for the conformance matrix. A reader converts the protocol's response for
+ * a service into the endpoints that an ordinary client would call. It applies no routing rules of
+ * its own.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
@@ -26,35 +27,52 @@ export type Listeners = Readonly<
   Record<'grpc' | 'http' | 'consul' | 'eureka' | 'dns' | 'zookeeper', string>
 >;
 
-/** Entries with the same address and port add their weights. */
+/**
+ * An endpoint that a client would call. The weights of entries with the same address and port are
+ * summed.
+ */
 export interface Endpoint {
   readonly address: string;
   readonly port?: number;
-  /** Default 1. */
+  /** Defaults to 1. */
   readonly weight?: number;
   readonly suspect?: boolean;
 }
 
 export interface View {
-  /** `samples`: how many picks to make, if the protocol returns one endpoint at a time. */
+  /**
+   * Returns the current endpoints. `samples` is the number of picks to make if the protocol returns
+   * one endpoint at a time.
+   */
   read(samples: number): Promise<readonly Endpoint[]>;
   close?(): unknown;
 }
 
 export interface Reader {
   readonly name: string;
-  /** `listed`: in the response. `sampled`: in how often each endpoint is picked. */
+  /**
+   * How the protocol conveys weights: `listed` in the response, `sampled` through how often each
+   * endpoint is picked, or not at all.
+   */
   readonly weights: 'listed' | 'sampled' | 'none';
-  /** `marked`: it serves suspects and says so. `hidden`: its clients do not see them. */
+  /**
+   * How the protocol serves suspects: `marked` with a flag, `unmarked` like healthy instances, or
+   * `hidden` from clients.
+   */
   readonly suspects: 'marked' | 'unmarked' | 'hidden';
-  /** The view is kept up to date by notifications, so it matters when it was opened. */
+  /** Set if the view is updated by notifications, so that it matters when it was opened. */
   readonly isStream?: true;
-  /** A member without a leader refuses new clients. Existing ones keep their lists. */
+  /**
+   * Set if a member without a leader rejects new clients of this protocol. Existing clients keep
+   * their lists.
+   */
   readonly needsLeader?: true;
   open(at: Listeners, service: string): View | Promise<View>;
 }
 
-/** Returns undefined for status 404, and for a service without an instance to pick. */
+/**
+ * Fetches a JSON body. Returns undefined for status 404, or if the service has no instance to pick.
+ */
 async function getJson<Body>(address: string, path: string): Promise<Body | undefined> {
   const [status, body] = await new Promise<[number, Promise<string>]>((resolve, reject) => {
     get(`http://${address}${path}`, { headers: { accept: 'application/json' } }, (response) =>
@@ -278,7 +296,10 @@ const eureka: Reader = {
   }),
 };
 
-/** Prometheus scrapes every instance. Its labels say which of them receive traffic. */
+/**
+ * Prometheus discovers every instance for scraping. The target labels show which of them receive
+ * traffic.
+ */
 const prometheus: Reader = {
   name: 'Prometheus',
   weights: 'listed',
@@ -345,7 +366,7 @@ const template: Reader = {
   },
 };
 
-/** Its picks are local, so it can afford more of them. */
+/** The SDK picks locally, so its reader can afford this many times more samples. */
 const SDK_SAMPLE_FACTOR = 20;
 
 const sdk: Reader = {

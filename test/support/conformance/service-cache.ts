@@ -1,6 +1,6 @@
 /**
- * Reads a service over ZooKeeper's protocol as Curator's ServiceCache does: it reads the children
- * and each child once, and again only after a watch has fired.
+ * Emulates Curator's ServiceCache over the ZooKeeper protocol: reads a service's children and each
+ * child once, and rereads a node only after its watch has fired.
  */
 import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { children, exists, get, type Heard, Talk } from '../protocols/zookeeper/talk.js';
@@ -18,7 +18,7 @@ interface ServiceInstance {
 export class ServiceCache {
   readonly #talk: Talk;
   readonly #path: string;
-  /** Paths that have no watch, and must be read. */
+  /** Paths that have no active watch and must be read again. */
   readonly #stale: Set<string>;
   readonly #instances = new Map<string, ServiceInstance>();
   readonly #pings = setInterval(() => this.read().catch(() => {}), PING_EVERY_MS);
@@ -34,7 +34,7 @@ export class ServiceCache {
     return new ServiceCache(await Talk.begin(address, { timeoutMs: SESSION_TIMEOUT_MS }), path);
   }
 
-  /** The enabled instances, after all notifications so far have been applied. */
+  /** Returns the enabled instances, after applying all notifications received so far. */
   async read(): Promise<{ address: string; port: number }[]> {
     this.#reading = this.#reading.then(() =>
       this.#refresh().catch((error) => {
@@ -80,7 +80,7 @@ export class ServiceCache {
   async #request(request: ReturnType<typeof get>): Promise<Heard> {
     let frame = await this.#talk.do(...request);
     for (; frame.xid === NOTIFICATION_XID; frame = await this.#talk.hear()) {
-      // The event type and the session state.
+      // Skip the event type and the session state.
       frame.body.int();
       frame.body.int();
       this.#stale.add(frame.body.text());

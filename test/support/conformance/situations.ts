@@ -1,36 +1,45 @@
 /**
- * The rows of the conformance matrix. The expected results are written by hand from the documented
- * rule: nothing here may be computed by the code under test.
+ * The scenarios (rows) of the conformance matrix. The expected results are written by hand from the
+ * documented routing rules; none may be computed by the code under test.
  */
 
 type Ids = readonly string[];
 
-/** Instances are named by one letter. x, y and z run the new version; the others run the old. */
+/**
+ * One scenario. Instances have one-letter names: x, y and z run the new version, the others the old
+ * one.
+ */
 export interface Situation {
   readonly name: string;
-  /** All start healthy, with weight 100. Then the fields below apply, in their order. */
+  /**
+   * The instances, which all start healthy with weight 100. The fields below are then applied in
+   * order.
+   */
   readonly instances: Ids;
-  /** Default: a cluster that has a leader. */
+  /** The cluster's condition. By default it has a leader. */
   readonly cluster?: 'leaderless' | 'restored';
-  /** The percentage for the new version. */
+  /** Percentage of traffic for the new version. */
   readonly split?: number;
   readonly minimumHealthy?: number;
   readonly suspectTimeoutMs?: number;
-  /** These register again, with the given fields. */
+  /** Instances that register again with the given fields. */
   readonly updates?: Readonly<Record<string, { state?: string; weight?: number }>>;
-  /** By an operator. */
+  /** Instances that an operator drains. */
   readonly drained?: Ids;
   readonly deregistered?: Ids;
-  /** These stop sending heartbeats, and time out. */
+  /** Instances that stop sending heartbeats and time out. */
   readonly silent?: Ids;
 
-  /** The percentage of the traffic for each instance that receives some. */
+  /** Expected percentage of traffic for each instance that receives any. */
   readonly shares: Readonly<Record<string, number>>;
-  /** Those of `shares` that are suspects. */
+  /** The instances in `shares` that are expected to be suspects. */
   readonly suspects?: Ids;
-  /** What a protocol without weights lists. Default: all of `shares`. */
+  /** Expected instances for a protocol without weights. Defaults to all in `shares`. */
   readonly unweighted?: Ids;
-  /** What a protocol that hides suspects lists. Default: `unweighted`, less the suspects. */
+  /**
+   * Expected instances for a protocol that hides suspects. Defaults to `unweighted` without the
+   * suspects.
+   */
   readonly withoutSuspects?: Ids;
 }
 
@@ -87,7 +96,8 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'no leader', cluster: 'leaderless', instances: ABC, drained: ['c'], shares: HALVES },
   { name: 'no leader, split at 0', cluster: 'leaderless', instances: ABX, split: 0, shares: HALVES },
 
-  // Instances from a backup are ordinary nodes to ZooKeeper's clients.
+  // ZooKeeper clients see instances restored from a backup as ordinary nodes, not as hidden
+  // suspects.
   { name: 'after a restore', cluster: 'restored', instances: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
   { name: 'after a restore, one of three back', cluster: 'restored', instances: ABC, updates: { a: {} }, shares: THIRDS, suspects: ['b', 'c'], withoutSuspects: ABC },
   { name: 'after a restore, two of three back', cluster: 'restored', instances: ABC, updates: { a: {}, b: {} }, shares: HALVES },

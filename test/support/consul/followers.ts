@@ -1,22 +1,28 @@
-/** Programs that follow the service `web` by Consul's API, and whom each would call. */
+/**
+ * Third-party programs that watch the service `web` through the Consul API, and how to read the
+ * endpoints that each has discovered.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Program } from '../languages.js';
 import type { Programs } from './programs.js';
 
 export interface Follower {
-  /** It goes on asking those who say that they are not well. */
+  /** Whether the program also lists instances whose health is critical. */
   readonly showsCritical: boolean;
   readonly program: Program;
-  /** Of the servers that it knows, in order; undefined: it says nothing. */
+  /**
+   * Returns the sorted, comma-separated ports of the servers that the program knows, or undefined
+   * if it reports nothing yet.
+   */
   ports(): Promise<string | undefined>;
 }
 
 interface Place {
   readonly folder: string;
-  /** Of a member's door. */
+  /** Address of a member's Consul listener. */
   readonly address: string;
-  /** Free ones. */
+  /** Two free ports for the program to listen on. */
   readonly ports: readonly [number, number];
 }
 
@@ -29,7 +35,10 @@ async function jsonOf<Said>(url: string): Promise<Said | undefined> {
   return answer?.ok ? ((await answer.json()) as Said) : undefined;
 }
 
-/** One of our own, which prints each list that it is told. */
+/**
+ * Starts one of the test clients in this repository, which print every instance list that they
+ * receive.
+ */
 const printing: Start = (command, { folder, address }) => {
   const program = new Program([...command, 'follow', address, 'web'], folder);
   const ports = async () => program.lines.at(-1)?.replace('ports ', '');
@@ -45,7 +54,7 @@ const template: Start = (command, { folder, address }) => {
     try {
       return joined(readFileSync(file, 'utf8').split(' ').filter(Boolean));
     } catch {
-      // It has written nothing yet.
+      // consul-template has not written the file yet.
       return undefined;
     }
   };
@@ -62,10 +71,10 @@ interface Targets {
 
 const prometheus: Start = (command, { folder, address, ports: [port] }) => {
   const file = join(folder, 'prometheus.yaml');
-  // It asks again so long after a change, 30 s unless it is told.
+  // After a change, Prometheus waits this long before it queries again. The default is 30 s.
   const discovery = { server: address, services: ['web'], refresh_interval: '1s' };
   const job = { job_name: 'consul', consul_sd_configs: [discovery] };
-  // JSON is YAML.
+  // JSON is valid YAML.
   writeFileSync(file, JSON.stringify({ scrape_configs: [job] }));
   const storage = `--storage.tsdb.path=${join(folder, 'targets')}`;
   const listen = `--web.listen-address=127.0.0.1:${port}`;
@@ -85,7 +94,7 @@ interface Balanced {
   readonly loadBalancer?: { readonly servers: readonly { readonly url: string }[] };
 }
 
-/** Its first port leads to the servers. */
+/** Starts Traefik. Its first port proxies to the servers, and its second serves the Traefik API. */
 const traefik: Start = (command, { folder, address, ports: [port, own] }) => {
   const file = join(folder, 'traefik.yaml');
   const settings = {

@@ -1,4 +1,7 @@
-/** What happens to a service, and what of it those who follow it did not see. */
+/**
+ * Runs a scenario of changes to a service, and records which Consul watchers failed to observe
+ * them.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { figure, seconds, until } from '../drill.js';
 import type { Follower } from './followers.js';
@@ -6,11 +9,11 @@ import type { Follower } from './followers.js';
 const LOOK_MS = 200;
 
 export class Story {
-  /** By the name of the follower. */
+  /** Failure messages, by watcher name. */
   readonly problems = new Map<string, string[]>();
   phase = 'at the start';
   readonly #followers: ReadonlyMap<string, Follower>;
-  /** Ports of those who may be called, and of those who say that they are not well. */
+  /** Ports of the healthy instances and of those that report themselves as unhealthy. */
   #well: readonly number[] = [];
   #ill: readonly number[] = [];
 
@@ -18,7 +21,7 @@ export class Story {
     this.#followers = followers;
   }
 
-  /** After `act` all are to show these. */
+  /** Runs `action` and waits until every watcher shows the given ports. */
   async shows(
     phase: string,
     act: () => unknown,
@@ -31,7 +34,7 @@ export class Story {
     await Promise.all([...this.#followers].map((each) => this.#see(...each, begunMs)));
   }
 
-  /** After `act`, and for so long, all go on showing the same. */
+  /** Runs `action` and checks that every watcher keeps showing the same ports for `forMs`. */
   async stays(phase: string, act: () => unknown, forMs: number): Promise<void> {
     this.phase = phase;
     await act();

@@ -1,4 +1,4 @@
-/** What every state database must do; run against LevelDB and its twin in memory. */
+/** Contract tests for `StateDatabase`, run against LevelDB and the in-memory fake. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import type {

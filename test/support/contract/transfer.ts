@@ -1,4 +1,7 @@
-/** What every transport must do when a member fetches the state of another; run beside the rest of its contract. */
+/**
+ * Contract tests for checkpoint transfer between members, run for every transport together with the
+ * tests in transport.ts.
+ */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';

@@ -1,6 +1,7 @@
 /**
- * What every transport must do; run against gRPC on loopback and against its twin in memory. Members of a bench
- * are real transports; what reaches them is recorded. Waiting is for facts, never for a length of time.
+ * Contract tests for `Transport`, run against gRPC on loopback and against the in-memory fake. Each
+ * test member has a real transport and records what it receives. Tests wait for conditions, never
+ * for a fixed time.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
@@ -25,12 +26,14 @@ export const CLUSTER = asClusterId('c'.repeat(32));
 const HISTORY = firstHistory(CLUSTER);
 export const memberId = (name: string): MemberId => asMemberId(name.repeat(16).slice(0, 16));
 
-/** Opens a transport for a process of that member; a name that ran before listens at its old address. */
+/**
+ * Opens a transport for the named member. A member that ran before listens on its previous address.
+ */
 export type OpenTransport = (name: string, history: History) => Promise<Transport>;
 
 export interface TransportsUnderTest {
   readonly open: OpenTransport;
-  /** As the peers see the sudden end of the process. */
+  /** Closes a transport abruptly, so that its peers see a process crash. */
   readonly kill: (transport: Transport) => Promise<void>;
   readonly dispose: () => Promise<void>;
 }
@@ -126,7 +129,7 @@ export async function startMember(
   };
 }
 
-/** All start and are linked with each other in both directions. */
+/** Starts all members and waits until each is connected to every other. */
 export async function link(members: readonly Member[]): Promise<void> {
   for (const member of members) {
     member.transport.setPeers(members.map((other) => other.configured));
@@ -277,7 +280,8 @@ export function describeTransport(name: string, create: () => Promise<Transports
       await link([a, b, c]);
       a.transport.setPeers([c.configured]);
       await b.transport.close();
-      // c tells when the end of b has been seen; a, which let go of b, has then had its chance.
+      // Once c reports b as down, a has had time to do so too, which it must not, because it
+      // removed b.
       await until(() => expect(c.recorder.downs).toEqual([b.id]));
       a.transport.send(c.id, [forward(1)]);
       await until(() => expect(numbersAt(c)).toEqual([1]));

@@ -1,14 +1,18 @@
 /**
- * Loaded before a member's own code, to make it fail as no outside force can: ROLLCALL_TEST_AFFLICTION names one
- * affliction. Most of them strike when the process is sent SIGURG, which ends nobody.
+ * Fault injection, preloaded before a member's own code to cause failures that cannot be triggered
+ * from outside. ROLLCALL_TEST_AFFLICTION selects one fault. Most are triggered by SIGURG, which is
+ * ignored by default.
  */
 import { pathToFileURL } from 'node:url';
 
-/** Of the member's own build. */
+/** Imports a module from the build that the member runs. */
 const dist = (path) => import(new URL(`../${path}`, pathToFileURL(process.argv[1])).href);
 const onSignal = (strike) => process.on('SIGURG', strike);
 
-/** Stands in for a method; `strike` decides by its arguments, and calls the true one itself. */
+/**
+ * Replaces a method with `inject`, which receives the original method and the arguments, and
+ * decides whether to call it.
+ */
 function replace(prototype, name, strike) {
   const original = prototype[name];
   if (typeof original !== 'function') throw new Error(`no method ${name}`);
@@ -17,7 +21,7 @@ function replace(prototype, name, strike) {
   };
 }
 
-/** A method throws once, at its first call after the signal. */
+/** Makes a method throw once, on its first call after the signal. */
 function throwOnce(prototype, name) {
   let isArmed = false;
   onSignal(() => {
@@ -35,20 +39,20 @@ const HOUR_MS = 3_600_000;
 const SWING_MS = 150;
 
 const AFFLICTIONS = {
-  /** The event loop stands still. */
+  /** Blocks the event loop. */
   block: () =>
     onSignal(() => {
       const untilMs = performance.now() + BLOCK_MS;
       while (performance.now() < untilMs);
     }),
-  /** The wall clock swings between an hour ahead, right, and an hour behind. */
+  /** Makes the wall clock cycle between one hour behind, correct, and one hour ahead. */
   clock: () => {
     const now = Date.now;
     let isSwinging = false;
     onSignal(() => {
       isSwinging = true;
     });
-    // Put in its place at once: a member takes the clock when it is loaded.
+    // Patch the clock immediately, because a member captures `Date.now` when it is loaded.
     const swing = () => (Math.floor(performance.now() / SWING_MS) % 3) - 1;
     Date.now = () => now() + (isSwinging ? HOUR_MS * swing() : 0);
   },
@@ -68,7 +72,7 @@ const AFFLICTIONS = {
     const { Raft } = await dist('raft/raft.js');
     throwOnce(Raft.prototype, 'step');
   },
-  /** A change of a path with this name is made, and then fails. */
+  /** Throws after applying a write whose path contains "poison". */
   apply: async () => {
     const { Tree } = await dist('state/state-machine.js');
     replace(Tree.prototype, 'apply', (original, command, context) => {
@@ -77,7 +81,7 @@ const AFFLICTIONS = {
       return result;
     });
   },
-  /** A byte of the first state that is handed on goes bad on its way. */
+  /** Corrupts one byte of the first checkpoint chunk that is sent to another member. */
   transit: async () => {
     const { Checkpointer } = await dist('server/replica/checkpointer.js');
     let isStruck = false;

@@ -1,18 +1,19 @@
 /**
- * A client of addresses that move: it asks each twenty times a second, by a connection of its own, and says when it asked those that
- * answered. To the first it also holds a connection on which nothing is said, and says when that opens and ends. Arguments: the addresses.
+ * A client of virtual IP addresses. It probes each address twenty times a second with a new
+ * connection and prints the start time of each successful probe. It also keeps an idle connection
+ * to the first address and prints when that opens and closes. Arguments: the addresses.
  */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const PORT = 8080;
 const EACH_MS = 50;
-/** Far more than a machine beside this one takes. */
+/** Far longer than a connection to a nearby machine takes. */
 const PATIENCE_MS = 400;
 
 const say = (words) => process.stdout.write(`${JSON.stringify(words)}\n`);
 
-/** Whether the machine answered: also where nobody listens, it does. */
+/** Returns whether the machine responded. A refused connection counts as a response. */
 function isAnswered(address) {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: PORT, timeout: PATIENCE_MS });

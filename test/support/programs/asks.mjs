@@ -1,4 +1,7 @@
-/** Asks one question and closes its client; another client is made and never used. Argument: endpoints. */
+/**
+ * Sends one request and closes its client; a second client is created but never used. Argument:
+ * endpoints.
+ */
 import { connect } from '../../../dist/client/index.js';
 
 connect(process.argv[2]);

@@ -1,7 +1,7 @@
 /**
- * A caller that keeps last known instances: calls a service over and over, and says which instances it is
- * shown, every call that fails, and now and then how many went well. Arguments: endpoints, service, folder, calls
- * under way at once.
+ * A caller with a disk cache of instances. It calls a service repeatedly and prints each instance
+ * list that it sees, every failed call, and periodically the number of calls. Arguments: endpoints,
+ * service, cache directory, concurrency.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';

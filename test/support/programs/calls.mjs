@@ -1,6 +1,6 @@
 /**
- * Calls a service in every way that the package plugs into, closes what must be closed, and nothing else.
- * Arguments: endpoints; `web`, over HTTP, and `names`, over gRPC, must be on the roll.
+ * Calls services through every integration of the package, then closes only what must be closed.
+ * Argument: endpoints. The services `web` (HTTP) and `names` (gRPC) must be registered.
  */
 import http from 'node:http';
 import { text } from 'node:stream/consumers';

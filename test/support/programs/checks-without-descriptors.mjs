@@ -1,6 +1,7 @@
 /**
- * Follows the health check of a server that is well, the while this process can open no file or socket, and again when it
- * can. Argument: what to check, as JSON. Prints the states that the roll is told, and what people are.
+ * Runs the health check of a healthy server before, while and after this process is out of file
+ * descriptors. Argument: the check target as JSON. Prints the states reported to the catalog and
+ * the messages shown to the user.
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';

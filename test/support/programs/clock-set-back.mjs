@@ -1,4 +1,4 @@
-/** Loaded before a member: at SIGWINCH its machine's clock is set back by an hour. */
+/** Preloaded into a member: each SIGWINCH sets its wall clock back by one hour. */
 const { now } = Date;
 let backMs = 0;
 Date.now = () => now() - backMs;

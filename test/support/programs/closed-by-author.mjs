@@ -1,6 +1,6 @@
 /**
- * A server that its author ends himself on SIGTERM, as frameworks and packages for it do. Arguments: endpoints, service, and
- * how he made it.
+ * A server whose application code handles SIGTERM itself, as frameworks and shutdown libraries do.
+ * Arguments: endpoints, service, and the kind of server.
  */
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,7 +25,10 @@ const KINDS = {
     await roll.register(service, server);
     process.once('SIGTERM', () => server.close(() => process.exit(0)));
   },
-  /** `enableShutdownHooks()`: the hooks, then the server, then the signal once more. */
+  /**
+   * Emulates NestJS's `enableShutdownHooks()`: runs the hooks, closes the server, then re-raises
+   * the signal.
+   */
   async nest() {
     const server = plain();
     await serve(roll, service, server);

@@ -1,7 +1,8 @@
 /**
- * Makes one state directory of several tables, and for each seed damages a file of a copy, opens it as a
- * member's start does and reads it to the end. A line before says what is damaged, one after what came of
- * it: `damage`, `mismatch`, `whole` or `older`, or any error that a start does not expect.
+ * Creates a state directory with several LevelDB tables. For each seed it corrupts one file of a
+ * copy, opens the copy as a starting member would, and reads all of it. It prints what was
+ * corrupted and then the result: `damage`, `mismatch`, `whole`, `older`, or any error that startup
+ * does not expect.
  */
 import { createHash } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,10 +14,12 @@ import { metaAt } from '../contract/state-database.js';
 import { type Mutation, mutate } from '../storage/mutations.js';
 import { createRandom } from '../storage/wal-support.js';
 
-/** Three become tables, the last stays in LevelDB's log. */
+/**
+ * The first three checkpoints are flushed to tables; the last stays in LevelDB's write-ahead log.
+ */
 const CHECKPOINTS = 4;
 const ROWS_EACH = 150;
-/** Keys come from so many, so that tables overlap. */
+/** Size of the key space, small enough that the tables overlap. */
 const KEYS = 400;
 const NAME = 'state-1';
 
@@ -51,7 +54,10 @@ function digestOf(rows: readonly Row[]): string {
   return hash.digest('hex');
 }
 
-/** Half of them a bit where nothing but a checksum can tell, the others anything, anywhere. */
+/**
+ * Corrupts one file: in half the cases by a bit flip that only a checksum can detect, otherwise by
+ * any mutation of any file.
+ */
 function damage(path: string, random: Random): string {
   const files = readdirSync(path).sort();
   const sorted = files.filter((name) => /^MANIFEST|\.ldb$/.test(name));
@@ -64,7 +70,7 @@ function damage(path: string, random: Random): string {
   return `${name}: ${what}`;
 }
 
-/** The footer, the index before it, or anywhere. */
+/** Flips one bit in the table footer, in the index before it, or anywhere in the file. */
 function flipNearEnd(bytes: Uint8Array, random: Random): Mutation {
   const reach = Math.min(bytes.length, draw([48, 600, bytes.length], random));
   const at = bytes.length - 1 - random.below(reach);

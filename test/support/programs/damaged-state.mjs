@@ -1,4 +1,7 @@
-/** Runs `damaged-state-main.ts` in a process that may be aborted: `node damaged-state.mjs FOLDER FROM TO`. */
+/**
+ * Runs `damaged-state-main.ts` in a separate process, because LevelDB may abort it:
+ * `node damaged-state.mjs DIR FROM TO`.
+ */
 import { runnerImport } from 'vite';
 
 const path = new URL('./damaged-state-main.ts', import.meta.url).pathname;

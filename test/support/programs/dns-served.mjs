@@ -1,4 +1,7 @@
-/** A server of `web` at an address and port of its own: node dns-served.mjs ENDPOINTS ADDRESS PORT. It leaves on SIGTERM. */
+/**
+ * A `web` server on its own address and port, which deregisters on SIGTERM: `node dns-served.mjs
+ * ENDPOINTS ADDRESS PORT`.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';

@@ -1,12 +1,12 @@
 /**
- * Runs seeds one after the other until one breaks a promise: a line of JSON for each, as soon as it is over. Started
- * by `node test/tools/planted-bugs.mjs` on builds with a planted bug.
+ * Runs simulation seeds in order until one violates an invariant, printing a JSON line as each
+ * finishes. `node test/tools/planted-bugs.mjs` starts it on builds with a planted bug.
  */
 import { RUN, runSeed } from '../../sim/run.js';
 
 const PROBLEMS_SHOWN = 3;
 
-/** A run that throws has broken its promise too. */
+/** Returns the invariant violations of one seed. An exception counts as a violation too. */
 async function problemsOf(seed: number): Promise<readonly string[]> {
   try {
     return (await runSeed({ seed, ...RUN })).problems;

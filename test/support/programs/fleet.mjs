@@ -31,7 +31,7 @@ async function retry(register) {
   }
 }
 
-/** Registers, sends heartbeats, and registers again after a heartbeat that the member refused. */
+/** Registers and then sends heartbeats. Registers again if the member rejects a heartbeat. */
 async function keepAlive(register, heartbeat) {
   await retry(register);
   const beat = () => heartbeat().catch((error) => error.name !== 'TimeoutError' && register());

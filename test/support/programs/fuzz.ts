@@ -1,6 +1,7 @@
 /**
- * Fuzzes all targets, or one, in turns, guided by coverage, until the time is over. One line a turn; a finding
- * comes with the line for the corpus that repeats it. Started by `node test/tools/fuzz.mjs`.
+ * Coverage-guided fuzzing of one target, or of all in round-robin order, until the time is up.
+ * Prints one line per round; a finding includes the corpus line that reproduces it. Started by
+ * `node test/tools/fuzz.mjs`.
  */
 
 import { Coverage } from '../../fuzz/coverage.js';
@@ -11,7 +12,7 @@ const TURN_MS = 5_000;
 const [minutes, seed, only] = process.argv.slice(2);
 const endMs = performance.now() + Number(minutes) * 60_000;
 
-/** Begins before any target is compiled, so that it sees every block. */
+/** Coverage must start before any target is compiled, so that it sees every block. */
 const coverage = new Coverage();
 const { fuzz } = await import('../../fuzz/engine.js');
 const { TARGETS } = await import('../../fuzz/targets/index.js');

@@ -1,4 +1,7 @@
-/** Takes a lock and says, twenty times a second, with which token and whether it was told of its loss. */
+/**
+ * Acquires a lock and prints, twenty times a second, its fencing token and whether the lock has
+ * been reported lost.
+ */
 import { connect } from '../../../dist/client/index.js';
 
 const client = connect(process.argv[2]);

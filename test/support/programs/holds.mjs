@@ -1,4 +1,7 @@
-/** Holds an instance as any language does, without saying where it is; says where the roll has it. */
+/**
+ * Registers an instance through the raw gRPC registration stream without specifying an address, and
+ * prints the address that the catalog assigned.
+ */
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { services } from '../../../dist/rpc/definitions.js';
 

@@ -1,6 +1,7 @@
 /**
- * Imports an entry of the package and prints the address of everything that was loaded for it. Arguments:
- * the entry below dist/, a folder or a file, and "start" to run a cluster for tests with it before it prints.
+ * Imports an entry point of the package and prints the URL of every module that it loads.
+ * Arguments: the entry point below dist/ (a directory or a file), and optionally "start" to run a
+ * test cluster first.
  */
 import { writeSync } from 'node:fs';
 import { createRequire, register } from 'node:module';

@@ -1,6 +1,7 @@
 /**
- * Makers of ids, each with a number of its own, that go on for as long as they may. What they made stands in a file, eight bytes each.
- * Arguments: endpoints, the file, how many makers.
+ * Runs several ID generators, each with its own worker number, indefinitely. The generated IDs are
+ * appended to a file, eight bytes each. Arguments: endpoints, the file, and the number of
+ * generators.
  */
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +9,7 @@ import { connect } from '../../../dist/client/index.js';
 import { createIds } from '../../../dist/client/recipes/ids.js';
 import { systemTime } from '../../../dist/lib/time/system-clock.js';
 
-/** So short that numbers change hands all the time. */
+/** Kept short, so that worker numbers are constantly reassigned. */
 const AHEAD_MS = 1_000;
 const AT_ONCE = 40;
 const log = { debug() {}, info() {}, warn() {}, error() {} };
@@ -17,7 +18,7 @@ const [endpoints, file, count] = process.argv.slice(2);
 const client = connect(endpoints);
 const terms = { client, time: systemTime, log, who: 'test', aheadMs: AHEAD_MS, epochMs: 0 };
 
-/** Also where the members have too much to do to answer in time. */
+/** Creates a generator, retrying if overloaded members time out. */
 async function begin() {
   for (;;) {
     try {

@@ -1,6 +1,7 @@
 /**
- * Loaded before a member's own code: names that end in .test, and those of Kubernetes, are looked up in the JSON file
- * that ROLLCALL_TEST_NAMES names, anew each time: an address, or several. A name that is not in it cannot be resolved.
+ * Fake DNS, preloaded before a member's own code. Names that end in .test or .cluster.local are
+ * resolved from the JSON file named by ROLLCALL_TEST_NAMES, which is reread on every lookup and
+ * maps a name to one or more addresses. Names that are not in the file fail to resolve.
  */
 
 import callbacks from 'node:dns';
@@ -25,7 +26,7 @@ dns.lookup = async (name, options) => {
   return options?.all ? found : found[0];
 };
 
-/** What servers ask that listen on a name. */
+/** The callback form of `dns.lookup`, which servers use when they listen on a host name. */
 callbacks.lookup = (name, ...rest) => {
   if (!isOurs(name)) return lookupWithCallback(name, ...rest);
   const [options, answer] = rest.length > 1 ? rest : [{}, rest[0]];

@@ -43,7 +43,7 @@ function sdkCaller(discovery) {
   return async (count) => Array.from({ length: count }, async () => call(discovery.pick()));
 }
 
-/** Returns the number of responses by instance, and the errors. */
+/** Returns the number of responses from each instance, and the errors. */
 async function callForOneSecond(caller, callsPerSecond) {
   const [responses, errors] = [{}, []];
   const count = callsPerSecond / BATCHES_PER_SECOND;
@@ -76,6 +76,6 @@ async function prepare({ name, size, settings, callsPerSecond }) {
 }
 
 const callers = await Promise.all(services.map(prepare));
-// The member that answers a DNS query may be behind the one that the SDK uses.
+// Wait for the member that serves DNS, which may lag behind the one that the SDK uses.
 await sleep(1_000);
 for (;;) console.log(JSON.stringify({ services: await Promise.all(callers.map((run) => run())) }));

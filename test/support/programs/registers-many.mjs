@@ -1,4 +1,7 @@
-/** One HTTP server that stands on the roll as many instances, each with a session of its own. Says when all are there. */
+/**
+ * One HTTP server that registers as many instances, each with its own session. Prints a line once
+ * all are registered.
+ */
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';
 

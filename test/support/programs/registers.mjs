@@ -1,4 +1,7 @@
-/** Registers a server and says where the roll has it, whenever that changes; or why not. */
+/**
+ * Registers a server and prints its registered address whenever that changes, or the reason why the
+ * registration was rejected.
+ */
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';
 

@@ -1,7 +1,8 @@
 /**
- * A server as its author would write it with `serve`, with a request that takes its time; it says when one has
- * arrived. Arguments: endpoints, service, how long that request takes, milliseconds, and what else its author does:
- * `open` keeps something open for good, `handles` has a handler of signals as well.
+ * A typical application server that uses `serve`, with a slow request handler that prints a line
+ * when a request arrives. Arguments: endpoints, service, the request duration in milliseconds, and
+ * an optional behavior: `open` keeps a handle open forever, and `handles` also installs its own
+ * signal handler.
  */
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';

@@ -1,6 +1,6 @@
 /**
- * A server as its author would write it: registered in one line, and nothing said about leaving. On SIGUSR2 he closes it.
- * Arguments: endpoints, service.
+ * A typical application server that registers in one line and has no deregistration code. It closes
+ * its HTTP server on SIGUSR2. Arguments: endpoints, service.
  */
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';

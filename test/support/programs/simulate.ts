@@ -1,6 +1,7 @@
 /**
- * Runs seeds without a test runner, as many as there is time for: a line of progress now and then, each failure at
- * once and with one command to run it again, and what happened in all of them at the end. Started by `npm run simulate`.
+ * Runs simulation seeds in worker threads, without a test runner, for as long as requested. Prints
+ * periodic progress, each failure immediately with a command to reproduce it, and a final summary.
+ * Started by `npm run simulate`.
  */
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { RUN, type RunResult, runSeed } from '../../sim/run.js';
@@ -8,10 +9,15 @@ import { Tally, type Wish } from '../simulation-tally.js';
 
 const PROGRESS_MS = 10_000;
 const PROBLEMS_SHOWN = 5;
-/** A run makes much that lives for some of its events only: with more room it is seldom looked at. */
+/**
+ * Worker heap limits. A simulation allocates many short-lived objects, so a large young generation
+ * reduces garbage collection.
+ */
 const HEAP = { maxYoungGenerationSizeMb: 96, maxOldGenerationSizeMb: 2_048 };
 
-/** A worker asks for the next seed with what came of the last one. */
+/**
+ * Runs in a worker thread. It requests each next seed by posting the result of the previous one.
+ */
 async function work(): Promise<void> {
   const port = parentPort!;
   port.on('message', async (seed: number | undefined) => {
@@ -21,7 +27,7 @@ async function work(): Promise<void> {
   port.postMessage(undefined);
 }
 
-/** A run that throws has broken its promise too. */
+/** Runs one seed. An exception is reported as an invariant violation. */
 async function resultOf(seed: number): Promise<RunResult & { readonly seed: number }> {
   try {
     return { seed, ...(await runSeed({ seed, ...RUN })) };
@@ -32,7 +38,10 @@ async function resultOf(seed: number): Promise<RunResult & { readonly seed: numb
   }
 }
 
-/** Resolves with the number of seeds that broke a promise. */
+/**
+ * Distributes the seeds over worker threads. Resolves with the number of seeds that violated an
+ * invariant.
+ */
 async function lead(wish: Wish): Promise<number> {
   const tally = new Tally(wish);
   const timer = setInterval(() => tally.progress(), PROGRESS_MS);
@@ -55,7 +64,9 @@ function runWorker(tally: Tally): Promise<void> {
   });
 }
 
-/** One seed, and whether it is the same run again. */
+/**
+ * Runs one seed twice. Returns true if it has no violations and both runs produce the same trace.
+ */
 async function runTwice(seed: number): Promise<boolean> {
   const once = await resultOf(seed);
   const again = await resultOf(seed);

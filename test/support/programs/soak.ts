@@ -1,8 +1,9 @@
 /**
- * Members as processes, harmed in every way at once for as long as asked, while clients work and all that they
- * see is written down. The history is judged and dropped every minute or so; the next one goes on from the state
- * at its end. Started by `node test/tools/soak.mjs`. Ends with 1 at the first window that breaks a promise, whose data and
- * history it keeps.
+ * Soak test. Runs members as real processes and injects all kinds of faults for the requested time,
+ * while clients work and record everything they observe. About once a minute, the recorded history
+ * is checked and discarded, and the next window starts from its final state. Started by
+ * `node test/tools/soak.mjs`. Exits with 1 at the first window that violates an invariant, and
+ * saves that window's data and history.
  */
 import { cpSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
@@ -24,20 +25,25 @@ interface Sample {
   readonly atMs: number;
   readonly pid: number;
   readonly usage: Usage;
-  /** Of the events that are kept for watches: grows to its bound. */
+  /** Size of the event history retained for watches, which grows up to its limit. */
   readonly historyBytes: number;
 }
 
 const WINDOW_MS = 60_000;
-/** Without faults: what a member needs at rest is compared from here on. */
+/**
+ * Length of the first, fault-free window, which gives the baseline for a member's resource usage.
+ */
 const WARM_UP_MS = 20_000;
 const PAUSE_MS = [3_000, 10_000] as const;
-/** Connections that were closed are gone from the members too. */
+/** Delay before sampling resource usage, so that members have released closed connections. */
 const AT_REST_MS = 1_500;
-/** Before that, a heap that has not found its size says nothing about leaks. */
+/**
+ * Minimum process lifetime for reporting memory growth. Before that the heap is still sizing
+ * itself, so growth does not indicate a leak.
+ */
 const SLOPE_MS_MIN = 10 * 60_000;
 const PER_SECOND = 150;
-/** Short enough to end during some faults. */
+/** Session timeouts that are short enough for sessions to expire during some faults. */
 const SESSION_TIMEOUTS_MS = [4_000, 5_000, 8_000];
 const PROBLEMS_SHOWN = 20;
 
@@ -60,7 +66,7 @@ class Soak {
     this.#rig = rig;
   }
 
-  /** True: nothing was found wrong. */
+  /** Runs windows until the time is up. Returns true if no violation was found. */
   async run(): Promise<boolean> {
     const endMs = this.#startMs + this.#options.minutes * 60_000;
     for (let room: string | undefined; performance.now() < endMs; room = this.#room) {
@@ -109,7 +115,7 @@ class Soak {
     return problems;
   }
 
-  /** What the window before left behind. */
+  /** Deletes the nodes that the previous window created. */
   async #tidy(room: string): Promise<void> {
     const client = this.#rig.direct();
     await client.delete(`/${room}`, { recursive: true, timeoutMs: 20_000 });
@@ -190,7 +196,10 @@ class Soak {
 
 const MIB = 1024 * 1024;
 
-/** The slope is that of the process that ran at the end, from the moment when it was ready. */
+/**
+ * Summarizes a member's resource usage. Memory growth is computed only for its last process, from
+ * that process's first sample on.
+ */
 function describe(samples: readonly Sample[]): string {
   const first = samples[0]!;
   const last = samples.at(-1)!;
@@ -202,7 +211,7 @@ function describe(samples: readonly Sample[]): string {
   return `${text}; ${slopeMibPerHour(own).toFixed(1)} MiB an hour beside history, over ${own.length} windows of one process`;
 }
 
-/** Least squares. */
+/** Returns the memory growth rate, excluding the event history, by least-squares regression. */
 function slopeMibPerHour(samples: readonly Sample[]): number {
   const xs = samples.map(({ atMs }) => atMs / 3_600_000);
   const ys = samples.map(({ usage, historyBytes }) => (usage.rssBytes - historyBytes) / MIB);
@@ -212,7 +221,10 @@ function slopeMibPerHour(samples: readonly Sample[]): number {
   return above / xs.reduce((sum, one) => sum + (one - x) ** 2, 0);
 }
 
-/** In a thread of its own: the proxies have to go on. */
+/**
+ * Checks a window's history in a worker thread, so that the proxies on the main thread keep
+ * running.
+ */
 function judgeElsewhere(finding: Finding): Promise<readonly string[]> {
   const worker = new Worker(new URL(import.meta.url), { workerData: finding });
   return new Promise((resolve, reject) => {

@@ -1,4 +1,7 @@
-/** What the child process does with a data directory until it is killed. */
+/**
+ * Child process for storage crash tests. It writes to a data directory, or holds its lock, until it
+ * is killed.
+ */
 
 import { writeSync } from 'node:fs';
 import { firstHistory } from '../../../src/model/cluster-epoch.js';
@@ -41,6 +44,7 @@ async function hold(directory: string): Promise<void> {
   setInterval(() => {}, 1000);
 }
 
-// While this module is being loaded, so that what it loads later is still found.
+// Run during module evaluation (top-level await), so that the module runner can still resolve later
+// dynamic imports.
 const [mode, directory] = process.argv.slice(2) as [string, string];
 await (mode === 'hold' ? hold(directory) : write(directory));

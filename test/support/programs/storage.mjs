@@ -1,4 +1,7 @@
-/** Runs `storage-main.ts` in a process of its own, untouched by the test's: `node storage.mjs MODE DIRECTORY`. */
+/**
+ * Runs `storage-main.ts` in a separate process, isolated from the test:
+ * `node storage.mjs MODE DIRECTORY`.
+ */
 import { runnerImport } from 'vite';
 
 const path = new URL('./storage-main.ts', import.meta.url).pathname;

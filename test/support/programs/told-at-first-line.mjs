@@ -1,4 +1,7 @@
-/** Loaded before a command: it is told to end in the moment in which it prints its first line, as by a script that waits for that line. */
+/**
+ * Preloaded before a CLI command. Sends the process SIGTERM as soon as it prints its first line,
+ * like a script that waits for that line.
+ */
 const write = process.stdout.write.bind(process.stdout);
 process.stdout.write = (...given) => {
   process.stdout.write = write;

@@ -1,6 +1,7 @@
 /**
- * Calls the service `web` while this process can open no file or socket any more, and again when it can. Arguments: the
- * members, and the way to call. Prints what became of each call, and which breakers are not closed after all.
+ * Calls the service `web` while this process has run out of file descriptors, and again after they
+ * are freed. Arguments: the member endpoints and the call method. Prints the result of each call
+ * and the number of circuit breakers that are not closed at the end.
  */
 import { closeSync, openSync } from 'node:fs';
 import { get } from 'node:http';
@@ -11,7 +12,7 @@ import { installResolver } from 'rollcall/grpc';
 import { createFetch } from 'rollcall/http';
 import { createAgent } from 'rollcall/http/agent';
 
-/** Enough for a breaker of each of five servers. */
+/** Enough calls to trip the circuit breaker of each of five servers. */
 const CALLS = 150;
 const [endpoints, way] = process.argv.slice(2);
 const client = connect(endpoints.split(','));
@@ -26,7 +27,10 @@ const fetchFromWeb = createFetch(web);
 const agent = createAgent(web);
 installResolver(client);
 const same = (bytes) => bytes;
-/** Makes each channel one of its own: nobody is connected yet. */
+/**
+ * Counter that makes each gRPC channel's options unique, so that it cannot reuse an existing
+ * connection.
+ */
 let calls = 0;
 const WAYS = {
   run: () => web.run(async ({ url }) => (await fetch(url)).text()),
@@ -60,7 +64,7 @@ const WAYS = {
 const told = (error) => [error, error.cause].map((each) => each?.message ?? '').join(' ');
 const call = () => WAYS[way]().catch(told);
 
-// What is loaded at the first call needs a file, too.
+// Warm up first, because modules that load lazily on the first call need file descriptors too.
 await ask('http://127.0.0.1:1', false).catch(() => {});
 await fetch('data:,').then((response) => response.text());
 const held = [];

@@ -1,4 +1,7 @@
-/** Workers of node:cluster behind one port, each of which registers; says who is on the roll as that changes. */
+/**
+ * Starts `node:cluster` workers that share one port and each register an instance. The primary
+ * sends the instance list to its parent process on every change.
+ */
 import cluster from 'node:cluster';
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';

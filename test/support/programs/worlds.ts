@@ -1,18 +1,20 @@
 /**
- * Searches small worlds of a raft core whose private fields are opened: one line a world, and the shortest way to
- * a violation. Started by `node test/tools/model-check.mjs` and by tests, which take the findings as lines of JSON.
+ * Model checker entry point. Exhaustively searches small configurations ("worlds") of the Raft
+ * core, with access to its private fields. Prints a summary for each world and the shortest trace
+ * to any violation. Started by `node test/tools/model-check.mjs`, and by tests, which read the
+ * results as JSON lines.
  */
 import { WORLDS } from '../raft/worlds/published.js';
 import { type Findings, Search } from '../raft/worlds/search.js';
 import { type Bounds, describeBounds } from '../raft/worlds/world.js';
 
 interface Wish {
-  /** All published ones when left out. */
+  /** Name of the world to check. If omitted, all published worlds are checked. */
   readonly world?: string;
   readonly json?: boolean;
 }
 
-/** About 60 bytes each, tables included. */
+/** Maximum number of states to explore. Each takes about 60 bytes, including the hash tables. */
 const STATES_MAX = 40_000_000;
 
 function search(bounds: Bounds, isQuiet: boolean): Findings & { readonly seconds: number } {

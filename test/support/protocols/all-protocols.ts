@@ -1,4 +1,7 @@
-/** Members on one fast-forward clock, each with every listener that accepts registrations. */
+/**
+ * Starts test members that share one fast-forward clock, each with every listener that accepts
+ * registrations.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -65,7 +68,9 @@ export async function startMembers(size: number) {
     await rm(directory, { recursive: true });
   });
 
-  /** Advances the clock until the condition holds. Returns by how many milliseconds. */
+  /**
+   * Advances the clock until the condition holds, and returns the number of milliseconds advanced.
+   */
   async function advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<number> {
     const deadline = performance.now() + PATIENCE_MS;
     let advancedMs = 0;
@@ -79,7 +84,7 @@ export async function startMembers(size: number) {
   const hasQuorum = () => members.every(({ service }) => service.status().hasQuorum);
   await advanceUntil(hasQuorum);
 
-  /** Stops the leader and waits for the next. Its entry in `at` is removed. */
+  /** Stops the leader, removes its entry from `listeners`, and waits for a new leader. */
   async function stopLeader(): Promise<void> {
     const { leader } = members[0]!.service.status();
     const index = members.findIndex(({ service }) => service.status().self.name === leader);
@@ -99,7 +104,7 @@ interface HttpRequest {
   readonly from?: string;
 }
 
-/** Returns the status of the response. `url` has no scheme. */
+/** Sends an HTTP request and returns the response status. `url` has no scheme. */
 export function send(url: string, { method, body, headers, from }: HttpRequest): Promise<number> {
   const options = { method, headers, agent: false, localAddress: from };
   return new Promise((resolve, reject) => {

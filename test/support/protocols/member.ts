@@ -1,4 +1,4 @@
-/** As much of a member as doors look at that only show it. */
+/** A fake member with just enough behavior for protocol adapters that only display its status. */
 
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { Connections } from '../../../src/server/connection-limiter.js';
@@ -8,7 +8,7 @@ import type { Service, ServiceStatus } from '../../../src/server/service.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Nobody is refused. */
+/** An authorizer stub that allows every request. */
 const OPEN_GATE = {
   problem: () => undefined,
   isShown: () => true,

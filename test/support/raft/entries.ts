@@ -1,4 +1,7 @@
-/** Short texts as entries, and logs as lists of entries, so that tests can compare what members hold. */
+/**
+ * Helpers that build Raft log entries from short strings and flatten logs into entry lists, so that
+ * tests can compare members' logs.
+ */
 
 import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
 import type { Configuration, EntryBatch, LogWrite, Run } from '../../../src/model/raft-log.js';
@@ -46,7 +49,7 @@ function textAt(run: Run, i: number): string {
   return Buffer.from(bytes).toString(run.kind === 'command' ? 'utf8' : 'hex');
 }
 
-/** What a log holds after a write. */
+/** Returns the log after applying a write (truncation and appends). */
 export function applyWrite(runs: readonly Run[], write: LogWrite): Run[] {
   const { truncateFrom } = write;
   const kept = truncateFrom === undefined ? [...runs] : cutFrom(runs, truncateFrom);
@@ -63,7 +66,7 @@ export function cutTo(runs: readonly Run[], to: number): Run[] {
   return kept.map((run) => sliceRun(run, asIndex(Math.max(run.first, to + 1)), lastOf(run)));
 }
 
-/** Names with a leading plus are learners. */
+/** Builds a configuration from member names. Names with a leading "+" are learners. */
 export function configurationOf(names: readonly string[]): Configuration {
   const member = (name: string) => ({ id: idOf(name), name, peerAddress: `${name}:8656` });
   return {

@@ -1,3 +1,4 @@
+/** A complete sample of the values that a member collects for a metrics scrape. */
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import { firstHistory } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';

@@ -1,4 +1,4 @@
-/** Three members on real disks in this process, which may be stopped, harmed and started again. */
+/** Three in-process members on real disks, which tests can stop, corrupt and restart. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,9 +16,11 @@ import { freePorts } from '../ports.js';
 const TUNING = { checkpointEntries: 20, checkpointIntervalMs: 100, logKeptBytes: 0 };
 
 export interface ClusterOptions {
-  /** Told how to end what was begun. */
+  /** Registers a cleanup function. */
   readonly onEnd: (close: () => Promise<unknown>) => void;
-  /** Where the others reach a member that listens there. */
+  /**
+   * Maps a member's listen address to the address that its peers use, for example that of a proxy.
+   */
   readonly peerAddress?: (listen: string) => Promise<string>;
   readonly doors?: MemberConfig['doors'];
 }
@@ -45,7 +47,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   const started = await Promise.all(configs.map((config) => startMember(config)));
   for (const [i, member] of started.entries()) running.set(configs[i]!.name, member);
   for (let i = 0; i < 80; i++) await write(started[0]!, `/before-${i}`);
-  // Two checkpoints, so that no log begins at the first entry.
+  // Wait until every member has trimmed its log, which takes two checkpoints.
   await until(() => started.every((member) => coreOf(member).raft.trimmedIndex > 0));
   return cluster;
 }

@@ -1,5 +1,6 @@
 /**
- * Drives a tree as a log would: every command goes through the codec, every entry gets the next revision.
+ * Test driver that applies commands to the state machine as the Raft log would. Every command
+ * passes through the codec, and every entry gets the next revision.
  */
 
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
@@ -46,7 +47,7 @@ export interface Asking {
   readonly namespace?: string;
 }
 
-/** Under which a leader writes it. */
+/** Returns the cluster version under which a leader would write this command. */
 export function versionOf(body: CommandBody): number {
   return versionRaised(body, FIRST_VERSION);
 }
@@ -82,7 +83,7 @@ export class Driver {
   tree: Tree;
   term = 1;
   time = START;
-  /** Check every invariant after every entry. */
+  /** Whether to check all invariants of the tree after every entry. */
   isChecking = true;
 
   constructor(tree = new Tree()) {
@@ -98,14 +99,17 @@ export class Driver {
     return result;
   }
 
-  /** Just what it answers. */
+  /** Applies a command and returns only its outcome. */
   ask(body: CommandBody, asking: Asking = {}): Outcome {
     const { applied } = this.apply(body, asking);
     if (applied === undefined) throw new Error('skipped');
     return applied.outcome;
   }
 
-  /** What a table wants to see: the type, or the refusal's code. */
+  /**
+   * Applies a command and returns the outcome's type, or the error code if it was rejected. This
+   * suits table-driven tests.
+   */
   answer(body: CommandBody, asking: Asking = {}): string {
     const outcome = this.ask(body, asking);
     return outcome.type === 'refused' ? outcome.code : outcome.type;
@@ -117,13 +121,13 @@ export class Driver {
     return outcome.session;
   }
 
-  /** As it is kept, whoever may see it. */
+  /** Returns a node's ACL as it is stored, without permission checks or masking. */
   acl(path: string): readonly AclEntry[] | undefined {
     const access = this.tree.accessAt(path);
     return access && this.tree.acl(access.aclId);
   }
 
-  /** Of a session's nodes. */
+  /** Returns the paths of a session's ephemeral nodes. */
   paths(session: SessionId): string[] {
     return this.tree.ephemeralsPage(session, { after: '', limit: 1000 }).paths;
   }
@@ -175,7 +179,10 @@ export function create(path: string, options: Partial<Create> = {}): Create {
   };
 }
 
-/** Transactions that make a path of so many nodes, and one that makes `count` nodes at its end. */
+/**
+ * Returns transactions that create a chain of `depth` nested nodes, and then `count` children under
+ * the deepest one.
+ */
 export function farDown(depth: number, count: number): readonly Transact[] {
   const way = Array.from({ length: depth }, (_, i) => create('/a'.repeat(i + 1)));
   const ends = Array.from({ length: count }, (_, i) => create(`${'/a'.repeat(depth)}/${i}`));
@@ -200,7 +207,9 @@ export const setQuota = (path: string, limits: Partial<QuotaLimits>) =>
     reason: 'space',
   }) as const;
 
-/** An instance, and nobody in particular. */
+/**
+ * Fields that identify the instance web/a in an operator command, with an empty actor and reason.
+ */
 export const A = { service: 'web', id: 'a', actor: '', reason: '' } as const;
 
 export const remove = (path: string, version = -1) => ({ kind: 'delete', path, version }) as const;

@@ -1,4 +1,4 @@
-/** A tree whose rules are enforced. */
+/** Test driver for a state machine with RBAC enforcement turned on. */
 import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { bytes, create, Driver } from './driver.js';
@@ -9,7 +9,10 @@ export const setRule = (name: string, rule: Rule) =>
   ({ kind: 'setRule', name, rule, ...BY }) as const;
 export const ROOT_USER = 'cert:root';
 
-/** Asks as a client does: the leader's own entries have no number, and pass. */
+/**
+ * A driver that submits commands as a client does, with a request number. Entries without a number
+ * count as the leader's own and bypass authorization.
+ */
 export class Guarded extends Driver {
   #number = 0;
 

@@ -1,11 +1,11 @@
-/** Writes what LevelDB writes into its manifest, for readers of it. */
+/** Builds LevelDB manifest records, for testing code that reads manifests. */
 import { crc32c, masked } from '../../../src/storage/level/verify.js';
 
 export const [WHOLE, FIRST, MIDDLE, LAST] = [1, 2, 3, 4] as const;
 const NEW_FILE = 7;
 const HEADER_BYTES = 7;
 
-/** A piece of a record, with the right checksum. */
+/** Encodes one fragment of a LevelDB log record, with a valid checksum. */
 export function piece(type: number, payload: Uint8Array): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   header.writeUInt16LE(payload.length, 4);
@@ -14,7 +14,10 @@ export function piece(type: number, payload: Uint8Array): Buffer {
   return Buffer.concat([header, payload]);
 }
 
-/** Adds tables of 9 bytes, whose numbers take two bytes each. */
+/**
+ * Encodes a version edit that adds the tables numbered `from` up to `to`. Each table is 9 bytes
+ * long, and its number takes two bytes.
+ */
 export function tablesAdded(from: number, to: number): Buffer {
   const numbers = Array.from({ length: to - from }, (_, i) => from + i);
   return Buffer.from(numbers.flatMap((n) => [NEW_FILE, 0, (n % 128) | 128, n >> 7, 9, 1, 1, 1, 2]));

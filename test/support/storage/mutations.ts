@@ -1,11 +1,14 @@
-/** What chance, a bad cable or a careless hand does to a file: bytes in, other bytes out, or none. */
+/**
+ * Random file corruptions, as caused by faulty hardware or operator error. Each takes a file's
+ * bytes and returns changed bytes, or undefined to delete the file.
+ */
 
 import type { Random } from '../../../src/lib/environment.js';
 import { SECTOR_BYTES } from '../../../src/storage/log/segment.js';
 
 export interface Mutation {
   readonly name: string;
-  /** undefined: the file is gone. */
+  /** The corrupted content, or undefined if the file is deleted. */
   readonly bytes: Uint8Array | undefined;
 }
 
@@ -28,13 +31,18 @@ export function mutate(bytes: Uint8Array, random: Random): Mutation {
   return { name, bytes: change(bytes.slice(), random) };
 }
 
-/** Never between two sectors: there, nothing tells it from a log that ended. */
+/**
+ * Truncates at a random length, but never at a sector boundary, where truncation is
+ * indistinguishable from the normal end of a log.
+ */
 function cutShort(bytes: Uint8Array, random: Random): Uint8Array {
   const length = random.below(bytes.length);
   return bytes.slice(0, length % SECTOR_BYTES === 0 ? length + 1 : length);
 }
 
-/** Most of a file may be room that was never written to. */
+/**
+ * Returns a random offset in the written part of a file. Most of a file may be preallocated zeros.
+ */
 function somewhere(bytes: Uint8Array, random: Random): number {
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
   return random.below(Math.max(1, used));

@@ -1,7 +1,8 @@
 /**
- * What a member leaves on its disk, and what its next life makes of it: a checkpoint, a log that begins
- * before it and goes on behind it, a vote, its identity. A start is classified, and what it loads is
- * compared with what was stored, so that nothing bad can pass for whole.
+ * Writes a member's typical on-disk state, and checks what the next start recovers from it. The
+ * state has an identity, a vote, a checkpoint, and a log that starts before the checkpoint and
+ * extends past it. Each start is classified, and the loaded data is compared with what was stored,
+ * so that corruption cannot pass as intact.
  */
 
 import { decodeCommand } from '../../../src/codec/command.js';
@@ -26,31 +27,31 @@ const ENTRIES = 30;
 const CHECKPOINT_AT = 20;
 const TIME = 1_790_000_000_000;
 
-/** What may be found again. */
+/** Everything that was stored, and that a later start may therefore legitimately recover. */
 export interface Stored {
-  /** By index: digest of the state after that entry. */
+  /** The state digest after each log entry, by index. */
   readonly digests: readonly string[];
   readonly votes: readonly HardState[];
 }
 
 export interface Start {
   readonly kind: 'whole' | 'quarantine' | 'refused';
-  /** Why it is not whole. */
+  /** Why the start did not find the data intact. */
   readonly reason: string;
-  /** What was loaded and must not have been; undefined: nothing. */
+  /** Describes corrupt data that was loaded undetected, or undefined if there was none. */
   readonly bad: string | undefined;
-  /** Up to where it came. */
+  /** The last log index that was recovered. */
   readonly index: number;
 }
 
 interface StoreOptions {
-  /** The log begins behind the checkpoint. */
+  /** Whether to trim the log, so that it starts after the checkpoint. */
   readonly trim: boolean;
-  /** r1, the member itself, among them. */
+  /** The initial members. They must include r1, the member being stored. */
   readonly founders?: Configuration;
 }
 
-/** Through `storage`, which it closes. */
+/** Writes a member's identity, log and checkpoint to `storage`, and then closes it. */
 export async function storeMember(
   storage: MemberStorage,
   { trim, founders = FOUNDERS }: StoreOptions,
@@ -94,7 +95,10 @@ async function saveCheckpoint(
   await checkpoints.save(meta, [{ puts, deletes: slice.deletes }]);
 }
 
-/** As a member starts. Throws what no member may throw. */
+/**
+ * Runs a member's startup recovery and classifies the result. Rethrows any error that recovery must
+ * never produce.
+ */
 export async function startMember(
   open: () => Promise<MemberStorage>,
   stored: Stored,
@@ -112,7 +116,8 @@ export async function startMember(
 }
 
 async function recover(storage: MemberStorage, stored: Stored): Promise<Start> {
-  // An emptied directory becomes a new member, as `takeIdentity` and the founding meeting would have it.
+  // An emptied directory becomes a new member, as it would through `takeIdentity` and cluster
+  // bootstrap.
   if (storage.identity === undefined) {
     const memberId = asMemberId('0000000000000002');
     const identity = { memberId, history: firstHistory(CLUSTER), founders: FOUNDERS, boot: 1 };
@@ -130,7 +135,7 @@ async function recover(storage: MemberStorage, stored: Stored): Promise<Start> {
   const isLoadedBad = tree.digest() !== stored.digests[meta.index];
   const replayed = replay(tree, recovered.runs, meta.index);
   const isReplayedBad = tree.digest() !== stored.digests[tree.revision];
-  // Only what looks torn may take the last vote with it; the one before stands then.
+  // The last vote may be lost only if recovery truncated a torn tail. An earlier vote then applies.
   const votes = said.some((text) => text.includes('log.truncated'))
     ? stored.votes
     : stored.votes.slice(-1);

@@ -1,4 +1,4 @@
-/** Builders for tests of the log. */
+/** Fixtures and builders for write-ahead log (WAL) tests. */
 
 import type { Disk, Random } from '../../../src/lib/environment.js';
 import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
@@ -16,7 +16,7 @@ export const FOUNDERS: Configuration = {
   learners: [],
 };
 
-/** A small linear generator: the tests repeat. */
+/** Creates a seeded linear congruential generator, so that tests are reproducible. */
 export function createRandom(seed: number): Random {
   let state = (seed * 2654435761 + 1) >>> 0;
   const next = (): number => {
@@ -43,7 +43,7 @@ export async function open(
   return openWal(disk, { ...OPTIONS, ...options });
 }
 
-/** Entries of one byte each, whose value is their index. */
+/** Builds a log batch of one-byte entries, each holding the low byte of its own index. */
 export function run(first: number, count: number, term = 1): Run {
   const bytes = Uint8Array.from({ length: count }, (_, i) => (first + i) & 0xff);
   return runOf(
@@ -72,7 +72,9 @@ export function base(index: number, term = 1): SnapshotMeta {
   return { index: asIndex(index), term: asTerm(term), configuration: FOUNDERS };
 }
 
-/** index:term of each entry, which must hold its index as value. */
+/**
+ * Formats each entry as "index:term", appending " WRONG" if its payload does not match its index.
+ */
 export function entriesOf(runs: readonly Run[]): string[] {
   return runs.flatMap((one) =>
     Array.from({ length: one.count }, (_, i) => {
@@ -91,7 +93,9 @@ export function segments(names: readonly string[]): string[] {
   return names.filter((name) => name.startsWith('log-'));
 }
 
-/** A disk that stops for good after so many completed operations. */
+/**
+ * Creates an in-memory disk that hangs permanently after a given number of completed operations.
+ */
 export function createStoppingDisk(): { disk: MemoryDisk; stopAfter: (count: number) => void } {
   let left = Number.POSITIVE_INFINITY;
   const disk = new MemoryDisk({

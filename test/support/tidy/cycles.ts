@@ -1,18 +1,24 @@
 /**
- * Files that import each other, directly or on a detour. An import of types counts: whoever reads one of them has to
- * read them all.
+ * Detects direct and indirect import cycles. Type-only imports count too, because a reader of one
+ * file in a cycle still has to read them all.
  */
 import { resolveImport } from './rules.js';
 import { importsOf } from './source.js';
 
 interface Visit {
   readonly number: number;
-  /** The lowest number of a file without a circle of its own yet that can be reached from here. */
+  /**
+   * Tarjan's lowlink: the lowest visit index reachable from this file among files that are still on
+   * the stack.
+   */
   lowest: number;
   isOpen: boolean;
 }
 
-/** Each circle as the list of its files (Tarjan's strongly connected components). */
+/**
+ * Returns one message for each import cycle, listing its files. Uses Tarjan's strongly connected
+ * components algorithm.
+ */
 export function cycleProblems(files: ReadonlyMap<string, string>): string[] {
   const visits = new Map<string, Visit>();
   const open: string[] = [];

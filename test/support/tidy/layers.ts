@@ -1,20 +1,23 @@
 /**
- * The import table: one direction, and what each layer may use besides. A newcomer's reading order is
- * the order of these lines.
+ * The layering rules: which directories and packages each part of src/ may import. Imports go in
+ * one direction, and the table's order is also the suggested reading order.
  */
 import { posix } from 'node:path';
 import { codeOnly, type Import, importsOf } from './source.js';
 
 interface Layer {
-  /** Folder or file below src/; the longest that fits decides. */
+  /** Directory or file under src/. The longest matching entry applies. */
   readonly folder: string;
-  /** Folders or files below src/ that it may import; its own folder always. */
+  /** Directories or files under src/ that the layer may import, in addition to its own. */
   readonly imports: readonly string[];
-  /** The same, for types only. */
+  /** Directories or files from which the layer may import only types. */
   readonly types?: readonly string[];
-  /** Packages, and "node:" for what comes with Node. */
+  /** Packages that the layer may import. "node:" allows all Node.js built-in modules. */
   readonly packages?: readonly string[];
-  /** No async, timers, clock, randomness or process: what makes the simulator possible. */
+  /**
+   * If true, the layer must not use async code, timers, the clock, randomness or `process`. The
+   * deterministic simulator depends on this.
+   */
   readonly isPure?: boolean;
 }
 
@@ -32,7 +35,7 @@ const SERVER_PARTS = [
   'gen',
   'security',
 ];
-/** What the rooms of a member have in common; they know no room. */
+/** Server files that all server subsystems share. They must not import any subsystem. */
 const SERVER_BASE = [
   'server/service.ts',
   'server/query.ts',
@@ -56,7 +59,10 @@ const SERVICE = [
   'server/protocol.ts',
   'server/metrics/metrics.ts',
 ];
-/** Of each folder in `protocols`, whether it has a line below or not. */
+/**
+ * Default import rules for every protocol adapter directory, whether or not it has its own entry in
+ * the table.
+ */
 const DOOR = {
   imports: [
     'api',
@@ -364,7 +370,10 @@ export const LAYERS: readonly Layer[] = [
 
 const LAYER_BY_DEPTH = [...LAYERS].sort((a, b) => b.folder.length - a.folder.length);
 
-/** `path` is below src/, as in "server/metrics/metrics.ts". */
+/**
+ * Returns the layer that a file belongs to. `path` is relative to src/, as in
+ * "server/metrics/metrics.ts".
+ */
 export function layerOf(path: string): Layer | undefined {
   const layer = LAYER_BY_DEPTH.find(
     ({ folder }) => path === folder || path.startsWith(`${folder}/`),
@@ -421,7 +430,10 @@ export function purityProblems(path: string, source: string): string[] {
 
 const SYSTEM_CLOCK = /\b(systemTime|ownTimers|performance|hrtime)\b|\bDate\.now\b|\bnew Date\(\)/;
 
-/** Protocol adapters take the clock from their `DoorContext`, so that tests can control it. */
+/**
+ * Reports uses of the system clock in protocol adapters, which must take the clock from their
+ * `ProtocolContext` so that tests can control it.
+ */
 export function clockProblems(path: string, source: string): string[] {
   if (!/^(protocols|api)\//.test(path)) return [];
   return codeOnly(source)
@@ -433,7 +445,10 @@ export function clockProblems(path: string, source: string): string[] {
     );
 }
 
-/** Files that may compare a state with UP: the rule itself, and code that only reports a state. */
+/**
+ * Files that may compare an instance state with UP: the routing rule itself, and code that only
+ * reports a state.
+ */
 const MAY_COMPARE_UP = [
   'model/instance.ts',
   'catalog/routing.ts',
@@ -449,7 +464,9 @@ const MAY_COMPARE_UP = [
   'protocols/eureka/instance.ts',
 ];
 
-/** A private idea of which instances are UP overlooks suspects, weights and splits. */
+/**
+ * Reports ad hoc comparisons with UP, which would overlook suspects, weights and traffic splits.
+ */
 export function routingProblems(path: string, source: string): string[] {
   if (MAY_COMPARE_UP.includes(path) || !/[=!]== 'UP'/.test(source)) return [];
   return [`src/${path}: compares a state with UP; use isHealthy or catalog/routing.ts`];

@@ -1,9 +1,12 @@
-/** What the package's entries export, and whether each of it says what it is. Text only, no compiler. */
+/**
+ * Lists the exports of the package's entry points and checks that each has a doc comment. It works
+ * on source text, without the compiler.
+ */
 import { posix } from 'node:path';
 
 export interface PublicName {
   readonly name: string;
-  /** Where it is declared. */
+  /** Path of the file that declares the export. */
   readonly path: string;
   readonly isDocumented: boolean;
 }
@@ -15,7 +18,7 @@ const STAR = /export\s+(?:type\s+)?\*\s+from\s+'([^']+)'/g;
 const DECLARATION =
   /^export\s+(?:declare\s+)?(?:abstract\s+)?(?:async\s+)?(?:interface|type|class|function|const)\s+(\w+)/gm;
 
-/** Of one entry, followed through its re-exports. */
+/** Returns the exports of one entry point, following its re-exports. */
 export function publicNames(entry: string, read: Read): PublicName[] {
   const source = read(entry);
   const at = (specifier: string): string =>
@@ -46,7 +49,10 @@ function declared(path: string, source: string): PublicName[] {
   }));
 }
 
-/** A comment that opens the file is about the file, not about what happens to stand first. */
+/**
+ * Returns true if a doc comment directly precedes `index`. A file's header comment does not count,
+ * because it describes the file.
+ */
 function isDocumentedAt(source: string, index: number): boolean {
   const before = source.slice(0, index).trimEnd();
   if (!before.endsWith('*/')) return false;

@@ -1,8 +1,13 @@
-/** What linters cannot know: sizes, words, forgotten files, and documents that lead somewhere. */
+/**
+ * Repository checks that linters do not cover: file and function sizes, banned words, unused files
+ * and broken links in documents.
+ */
 import { posix } from 'node:path';
 import { codeOnly, commentLinesOf, functionsOf, importsOf } from './source.js';
 
-/** Files are cut by subject: so long a one probably holds two. */
+/**
+ * Maximum lines per file. Each file should cover one subject, and a longer one probably covers two.
+ */
 export const FILE_LINES_MAX = 800;
 export const FUNCTION_LINES_MAX = 70;
 
@@ -26,7 +31,7 @@ interface Ban {
   readonly instead: string;
 }
 
-/** In code; comments and strings are free. */
+/** Identifiers that are banned in code. Comments and strings are exempt. */
 const BANNED_NAMES: readonly Ban[] = [
   { pattern: /\b[zZ]node\w*\b|\bzNode\w*\b/, instead: 'node' },
   { pattern: /\bmaybeApplied\b/, instead: 'outcome' },
@@ -34,7 +39,10 @@ const BANNED_NAMES: readonly Ban[] = [
   { pattern: /\b(whitelist|blacklist)\b/i, instead: 'allowed and denied' },
 ];
 
-/** Anywhere, comments included: what belongs into a tracker or onto nobody's screen. */
+/**
+ * Text that is banned everywhere, including comments: task markers, machine-specific paths and
+ * suppressed checks.
+ */
 const BANNED_TEXT: readonly Ban[] = [
   { pattern: /\b(TODO|FIXME|XXX|HACK)\b/, instead: 'doing it, or a line in docs' },
   { pattern: /(^|[\s'"`(])\/(work|home|Users)\//, instead: 'a path relative to the repository' },
@@ -67,7 +75,7 @@ export function fileNameProblems(path: string): string[] {
   return name === name.toLowerCase() ? [] : [`${path}: file names are lower case`];
 }
 
-/** Files open with what they own and what they refuse. */
+/** Checks that a file starts with a header comment that states its responsibility. */
 export function headerProblems(path: string, source: string): string[] {
   const text = source.replace(/^#!.*\n/, '').trimStart();
   return /^(\/\*\*|\/\/)/.test(text) ? [] : [`${path}: opens without saying what it owns`];
@@ -75,7 +83,10 @@ export function headerProblems(path: string, source: string): string[] {
 
 const FOCUSED = /\b(?:it|test|describe|suite)(?:\.\w+)*\.(only|skip|todo|fails|skipIf|runIf)\b/;
 
-/** A test that cannot run says so when it runs, with a reason: `context.skip('why')`. */
+/**
+ * Reports focused and statically skipped tests. A test that cannot run must skip at run time with a
+ * reason: `context.skip('why')`.
+ */
 export function focusProblems(path: string, source: string): string[] {
   return codeOnly(source)
     .split('\n')
@@ -112,7 +123,7 @@ export function defaultExportProblems(path: string, source: string): string[] {
     : [];
 }
 
-/** Files that cannot be reached by imports from any of the entries. */
+/** Reports files that no entry point imports, directly or indirectly. */
 export function deadFiles(
   files: ReadonlyMap<string, string>,
   entries: readonly string[],
@@ -137,7 +148,10 @@ export function resolveImport(files: ReadonlyMap<string, string>, from: string, 
   return [...sources, target].find((path) => files.has(path));
 }
 
-/** Files below src/ that a document names with their folder, as in `catalog/changes.ts`. */
+/**
+ * Reports source files that a document mentions by path, as in `catalog/changes.ts`, but that do
+ * not exist.
+ */
 export function namedFileProblems(
   path: string,
   text: string,
@@ -153,7 +167,10 @@ export function namedFileProblems(
 
 const LINK = /\]\((?!https?:|mailto:|#)([^)#\s]+)(?:#[^)]*)?\)/g;
 
-/** A title first, and links within the repository that lead to something. */
+/**
+ * Checks that a document starts with a title and that its links within the repository are not
+ * broken.
+ */
 export function documentProblems(
   path: string,
   text: string,

@@ -1,12 +1,15 @@
 /**
- * Reads source text as far as the tidy checks need it: code without comments and strings, imports,
- * and functions by their indentation, which the formatter guarantees.
+ * A minimal source scanner for the repository checks. It strips comments and strings, finds
+ * imports, and finds functions by their indentation, which the formatter guarantees.
  */
 
-/** What may stand right before a regular expression, where a division could not. */
+/** Matches the tokens after which a slash starts a regular expression rather than a division. */
 const BEFORE_REGEX = /(^|[(,=:[!&|?{};+*%<>~^-]|\b(return|typeof|case|in|of|do|else))\s*$/;
 
-/** Comments and the insides of strings become blanks; lines and columns stay. */
+/**
+ * Replaces comments, strings and regular expressions with spaces, preserving line and column
+ * positions.
+ */
 export function codeOnly(source: string): string {
   return maskText(source, ' ');
 }
@@ -35,7 +38,10 @@ function maskText(source: string, filler: string): string {
   return code;
 }
 
-/** Where the comment, string, template or regular expression that begins at `i` ends, if one does. */
+/**
+ * Returns the end of the comment, string, template or regular expression that starts at `i`, or
+ * undefined if none does.
+ */
 function endOfText(source: string, i: number, before: string): number | undefined {
   const two = source.slice(i, i + 2);
   if (two === '//') return past(source, '\n', i) - 1;
@@ -47,7 +53,7 @@ function endOfText(source: string, i: number, before: string): number | undefine
   return undefined;
 }
 
-/** As in `</b>` and `<b />`. */
+/** Returns true if the slash belongs to a JSX tag, as in `</b>` or `<b />`. */
 function isOfElement(source: string, slash: number): boolean {
   return source[slash - 1] === '<' || source[slash + 1] === '>';
 }
@@ -57,7 +63,10 @@ function past(source: string, mark: string, from: number): number {
   return at === -1 ? source.length + 1 : at + mark.length;
 }
 
-/** A template counts as text up to its last backtick, expressions and templates within included. */
+/**
+ * Returns the end of a string or template literal. A template includes its embedded expressions and
+ * nested templates.
+ */
 function endOfQuoted(source: string, start: number, quote: string): number {
   let i = start + 1;
   while (i < source.length && source[i] !== quote) {
@@ -127,7 +136,7 @@ const METHOD =
   /^\s+(?:(?:static|async|get|set|override|private|protected|public|readonly)\s+)*\*?[#\w$]+(?:<.*>)?\(.*[{(]$/;
 const NOT_A_FUNCTION = /^\s*(?:\}\s*)?(?:if|else|for|while|switch|catch|do|with|return|await)\b/;
 
-/** Functions with a body of several lines: from the line that begins them to the closing brace. */
+/** Finds multi-line functions, each spanning from its first line to its closing brace. */
 export function functionsOf(source: string): FunctionSpan[] {
   const lines = codeOnly(source).split('\n');
   return lines.flatMap((line, i) => {
@@ -138,7 +147,10 @@ export function functionsOf(source: string): FunctionSpan[] {
   });
 }
 
-/** The first following line as deep as this one that closes and opens nothing again. */
+/**
+ * Returns the first later line that is indented no deeper than `start` and does not open another
+ * block.
+ */
 function closingLine(lines: readonly string[], start: number): number {
   const depth = indentation(lines[start]!);
   for (let i = start + 1; i < lines.length; i++) {

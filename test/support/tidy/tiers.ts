@@ -9,7 +9,7 @@ const REAL_TIME: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/^ *}, [\d_]{4,}\);|[{,] timeout: [\d_]{4,} }/, 'use the default deadline, which is generous'],
 ];
 
-/** Returns the violations of one file below test/. */
+/** Returns the tier rule violations of one file under test/. */
 export function tierProblems(path: string, source: string): string[] {
   const folder = path.split('/')[1] as keyof typeof FOLDERS;
   if (!Object.hasOwn(FOLDERS, folder)) {

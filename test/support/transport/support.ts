@@ -1,4 +1,4 @@
-/** Shared by the tests of the transports. */
+/** Helpers shared by the peer transport tests. */
 import { expect, onTestFinished } from 'vitest';
 import type { Logger } from '../../../src/lib/environment.js';
 import { Secret } from '../../../src/lib/secret.js';
@@ -20,7 +20,7 @@ interface Proof {
   readonly unproven?: (problem: string) => void;
 }
 
-/** Of the member with that name. */
+/** Creates a shared-secret peer authenticator for the named member. */
 export function proverOf(
   name: string,
   { cluster = 'rollcall', secret = 's'.repeat(32), mode = 'require', unproven }: Proof = {},
@@ -33,7 +33,7 @@ export function proverOf(
   });
 }
 
-/** Credentials as a member holds them, to be replaced at once. */
+/** A source of TLS credentials that a test can replace instantly. */
 export class TestSource implements CredentialSource {
   readonly #listeners = new Set<(credentials: Credentials) => void>();
   #current: Credentials;
@@ -61,7 +61,7 @@ const credentials = ({ cert, key }: Pair, ca: string): Credentials => {
   return { cert, key: new Secret(key), ca, identities: [], beginsAt: 0, expiresAt: 0 };
 };
 
-/** The CA of a cluster, and certificates of its members. */
+/** A test CA for one cluster, which issues certificates for its members. */
 export class TlsCluster {
   readonly name: string;
   readonly authority: Promise<Pair>;
@@ -75,7 +75,10 @@ export class TlsCluster {
     return mint(await this.authority, member, { cluster: this.name, ...more });
   }
 
-  /** `shown`: in place of its own certificate. */
+  /**
+   * Returns a credential source for the named member. If `presentedCert` is given, it is used
+   * instead of the member's own certificate.
+   */
   async sourceOf(name: string, shown?: Pair): Promise<TestSource> {
     const { cert: ca } = await this.authority;
     return new TestSource(shown ?? (await this.certificate(name)), ca);
@@ -100,7 +103,7 @@ interface Said {
   readonly event?: unknown;
 }
 
-/** A member at a port of its own, and what it says in its log. */
+/** Starts a peer transport for the named member on a free port, and records its log messages. */
 export async function open(name: string, prover?: Prover) {
   const said: string[] = [];
   const refusals: string[] = [];

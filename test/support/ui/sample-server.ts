@@ -1,4 +1,7 @@
-/** Serves the built page with sample views: what it shows of thousands of services, and of troubles that take long to make. */
+/**
+ * Serves the built web UI with sample data, to show states that are slow to set up for real, such
+ * as thousands of services or outages.
+ */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
@@ -12,7 +15,10 @@ const TYPES: Readonly<Record<string, string>> = {
   svg: 'image/svg+xml',
 };
 
-/** `sceneOf` is asked for each view, so that a test can change it. Without a time of its own it is now. */
+/**
+ * Creates the sample server. `getScene` is called for each view, so a test can change the scene.
+ * Its `time` defaults to now.
+ */
 export function serveSamples(
   folder: string,
   sceneOf: () => Omit<Scene, 'time'> & Partial<Pick<Scene, 'time'>>,

@@ -1,4 +1,7 @@
-/** Views as a member makes them, for pictures and for numbers that no test cluster has: healthy, in trouble, with thousands of services. */
+/**
+ * Sample web UI view data for screenshots and for scales that no test cluster reaches. It covers a
+ * healthy cluster, a degraded one, and thousands of services.
+ */
 
 import { describeHealthReason } from '../../../src/format/service-health.js';
 import type {
@@ -166,7 +169,10 @@ function instances({ time, isInTrouble }: Scene): InstanceRow[] {
 
 const LIMITS = '{\n  "rps": 200,\n  "burst": 40,\n  "perCustomer": {\n    "rps": 5\n  }\n}\n';
 
-/** Everything that the page can ask for, whatever the query says but for names. */
+/**
+ * Returns sample data for every view of the web UI. Only the name, path and search parameters of
+ * the query are used.
+ */
 export function samples(scene: Scene, query: URLSearchParams): Views {
   const rows = serviceRows(scene);
   const find = query.get('find') ?? query.get('text') ?? '';

@@ -1,6 +1,7 @@
 /**
- * What a server of ZooKeeper's protocol says, read into plain values. Zxids are the only bigints in them, so that
- * whoever compares two servers knows them by their type. Lists whose order means nothing are sorted.
+ * Decodes ZooKeeper protocol responses into plain values for differential testing. Zxids are the
+ * only bigints, so a comparison of two servers can recognize them by type. Lists whose order is
+ * unspecified are sorted.
  */
 import { OPCODES } from './asks.js';
 import type { WireReader } from './wire.js';
@@ -16,7 +17,7 @@ export interface Event {
   readonly path: string | null;
 }
 
-/** How a session is called in what is compared: its number differs from server to server. */
+/** Maps a session ID to a stable name for comparison, because the IDs differ between servers. */
 export type NameSession = (id: bigint) => string;
 
 const SANE_MS = 24 * 3_600_000;
@@ -26,7 +27,7 @@ export function readEvent(reader: WireReader): Event {
   return { type: reader.int(), state: reader.int(), path: reader.text() };
 }
 
-/** The body of a success. */
+/** Decodes the body of a successful response. */
 export function readBody(reader: WireReader, opcode: number, name: NameSession): Value {
   switch (opcode) {
     case OPCODES.create:
@@ -88,7 +89,9 @@ function readStat(reader: WireReader, name: NameSession): Value {
   };
 }
 
-/** Times are not compared, but they must be times. */
+/**
+ * Normalizes a timestamp for comparison. Any time within a day of now becomes the same placeholder.
+ */
 function sane(timeMs: bigint): string {
   return Math.abs(Date.now() - Number(timeMs)) < SANE_MS ? 'lately' : String(timeMs);
 }

@@ -1,4 +1,7 @@
-/** Everything that a client of ZooKeeper can ask after its handshake, as plain data, and the bytes of it. */
+/**
+ * Plain-data types and wire encoding for every request that a ZooKeeper client can send after its
+ * handshake.
+ */
 import { WireWriter } from './wire.js';
 
 export interface Access {
@@ -14,7 +17,7 @@ interface Created {
   readonly flags: number;
 }
 
-/** What a transaction may hold, too. */
+/** A write operation, which may also be part of a multi. */
 export type Change =
   | ({ readonly op: 'create' | 'create2' | 'createContainer' } & Created)
   | ({ readonly op: 'createTtl'; readonly ttl: number } & Created)
@@ -57,7 +60,10 @@ export type Ask =
     }
   | {
       readonly op: 'setWatches' | 'setWatches2';
-      /** It has seen everything, nothing, or what there was so many answers ago. */
+      /**
+       * The last zxid that the client claims to have seen: the latest, none, or the one from this
+       * many responses ago.
+       */
       readonly seen: 'everything' | 'nothing' | number;
       readonly data: Paths;
       readonly exist: Paths;
@@ -67,9 +73,9 @@ export type Ask =
     }
   | { readonly op: 'auth'; readonly scheme: string | null; readonly credential: string | null }
   | { readonly op: 'ping' | 'closeSession' | 'whoAmI' }
-  /** Whatever else: hexadecimal, after the header. */
+  /** An arbitrary request, whose body after the header is given in hex. */
   | { readonly op: 'raw'; readonly opcode: number; readonly body: string }
-  /** Another one whose last bytes are missing. */
+  /** Another request, truncated by `bytes` at the end. */
   | { readonly op: 'cut'; readonly of: Ask; readonly bytes: number };
 
 type Plain = Exclude<Ask, { op: 'raw' | 'cut' }>;
@@ -104,7 +110,7 @@ export const OPCODES: Readonly<Record<Plain['op'], number>> = {
   closeSession: -11,
 };
 
-/** Requests outside of the count have numbers of their own. */
+/** Reserved xids for the requests that do not use the regular sequence. */
 const XIDS: Readonly<Partial<Record<Ask['op'], number>>> = {
   ping: -2,
   auth: -4,
@@ -121,7 +127,10 @@ export function xidOf(ask: Ask, next: number): number {
   return XIDS[ask.op === 'cut' ? ask.of.op : ask.op] ?? next;
 }
 
-/** `relativeZxid`: what the client has seen, for those requests that tell it. */
+/**
+ * Encodes a request. `relativeZxid` is the last zxid that the client has seen, which only
+ * setWatches requests include.
+ */
 export function encodeAsk(ask: Ask, xid: number, relativeZxid: bigint): Buffer {
   const header = new WireWriter().int(xid).int(opcodeOf(ask)).done();
   return Buffer.concat([header, encodeBody(ask, relativeZxid)]);

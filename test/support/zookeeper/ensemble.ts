@@ -1,25 +1,26 @@
 /**
- * Three members that ZooKeeper's clients connect to: Rollcall's, or ZooKeeper's own, which proves the programs
- * themselves. Asks members only what both answer: four-letter words.
+ * A three-member ensemble for ZooKeeper client tests. It runs Rollcall, or real ZooKeeper to
+ * validate the test programs themselves. It inspects members only through four-letter commands,
+ * which both support.
  */
 import { TestCluster } from '../cluster.js';
 import { until } from '../drill.js';
 import { startZooKeeper } from './real.js';
 import { askWord } from './words.js';
 
-/** Set to run the programs against ZooKeeper itself. */
+/** True if the test programs run against real ZooKeeper instead of Rollcall. */
 const IS_REAL = process.env.ROLLCALL_TEST_AGAINST === 'zookeeper';
 
 export interface Ensemble {
-  /** Where each member takes ZooKeeper's clients. */
+  /** The ZooKeeper client port of each member. */
   readonly ports: readonly number[];
   kill(port: number): Promise<void>;
   start(port: number): Promise<void>;
-  /** For the SDK; ZooKeeper itself has none. */
+  /** The Rollcall cluster, for SDK access. Undefined with real ZooKeeper. */
   readonly cluster: TestCluster | undefined;
 }
 
-/** Ends with the test. */
+/** Starts an ensemble that is stopped when the current test finishes. */
 export async function startEnsemble(): Promise<Ensemble> {
   return IS_REAL ? startZooKeeper() : startRollcall();
 }

@@ -1,4 +1,7 @@
-/** Programs that others wrote for ZooKeeper, as Maven Central has them, and what we have them do. */
+/**
+ * Downloads third-party ZooKeeper applications from Maven Central and compiles the drivers that
+ * exercise them.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,14 +13,14 @@ import { QUICK_START } from './java.js';
 
 const DRIVERS = fileURLToPath(new URL('../programs/zookeeper', import.meta.url));
 
-/** What is missing; undefined when nothing is. */
+/** Returns a message that lists the missing tools, or undefined if none is missing. */
 export function missingForMaven(): string | undefined {
   const missing = ['java', 'javac', 'mvn'].filter((it) => !has(it));
   return missing.length === 0 ? undefined : `not here: ${missing.join(', ')}`;
 }
 
 export interface Fetched {
-  /** Starts the driver; the members come behind it. */
+  /** The command that starts the driver. The caller appends the ZooKeeper connect string. */
   readonly command: readonly string[];
   readonly remove: () => void;
 }
@@ -26,7 +29,10 @@ type Jars =
   | { readonly classPath: string; readonly missing?: undefined }
   | { readonly missing: string };
 
-/** What a pom names, behind a folder for classes of one's own. `missing`: why there is none. */
+/**
+ * Downloads the dependencies of a pom and returns a class path that starts with `dir`, for local
+ * classes. On failure, `missing` gives the reason.
+ */
 export async function fetchJars(pom: string, folder: string): Promise<Jars> {
   const list = join(folder, 'jars');
   const goal = ['dependency:build-classpath', `-Dmdep.outputFile=${list}`];
@@ -40,8 +46,9 @@ export async function fetchJars(pom: string, folder: string): Promise<Jars> {
 }
 
 /**
- * The driver `main` and the program that the pom beside it names. Maven keeps the jars in its own repository, so that only the
- * first run loads them. A text says why there are none. After `patienceMs` the driver says what never came.
+ * Compiles the driver class `main` against the application that its pom names. Maven caches the
+ * jars in its local repository, so only the first run downloads them. Returns an error message if
+ * they are unavailable. After `stepTimeoutMs`, the driver reports what it was waiting for.
  */
 export async function fetchProgram(
   name: string,
@@ -58,7 +65,8 @@ export async function fetchProgram(
   const { classPath } = jars;
   const sources = `Steps.java programs/Child.java programs/${name}/*.java`;
   must(`javac -nowarn -d ${folder} -cp ${classPath} ${sources}`, { cwd: DRIVERS });
-  // They write into the home folder, and so nowhere else. None outlives this process, however that ends.
+  // The applications write to the home directory, so point it at the temporary directory. `setpriv`
+  // kills them when this process exits for any reason.
   const properties = [`-Duser.home=${folder}`, `-Dpatience=${patienceMs}`];
   const java = ['java', ...QUICK_START, ...properties, '-cp', classPath, main];
   return { command: ['setpriv', '--pdeathsig', 'KILL', ...java], remove };

@@ -1,6 +1,6 @@
 /**
- * One connection to a server of ZooKeeper's protocol that hides nothing: whatever arrives is told in its order, and
- * nothing is repeated, kept alive or reconnected by itself.
+ * A raw ZooKeeper protocol connection for tests. It reports everything that it receives, in order,
+ * and never retries, pings or reconnects on its own.
  */
 import { connect, type Socket } from 'node:net';
 import { type NameSession, readBody, readEvent, type Value } from './answers.js';
@@ -12,7 +12,7 @@ export interface Handshake {
   readonly password: Uint8Array;
   readonly timeoutMs: number;
   readonly lastZxid: bigint;
-  /** undefined: an old client, which does not know the field. */
+  /** The read-only flag. Undefined simulates an old client that does not send this field. */
   readonly isReadOnly: boolean | undefined;
 }
 
@@ -24,12 +24,15 @@ export type Heard =
       readonly what: 'answer';
       readonly zxid: bigint;
       readonly ask: Ask;
-      /** Of the error; 0: a success. */
+      /** The error code, or 0 for success. */
       readonly kind: number;
       readonly body: Value;
     }
   | { readonly what: 'closed' }
-  /** What was waited for did not come, or it could not be read: the connection is given up. */
+  /**
+   * An expected message timed out (`silence`) or could not be parsed (`garbled`). The connection is
+   * closed in both cases.
+   */
   | { readonly what: 'silence' }
   | { readonly what: 'garbled'; readonly body: string };
 
@@ -58,7 +61,7 @@ export class RawClient {
     this.#listener = listener;
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true });
     this.#socket.on('data', (bytes) => this.#read(bytes));
-    // After an error comes 'close', and only that is compared.
+    // A socket error is always followed by 'close', and tests compare only that.
     this.#socket.on('error', () => {});
     this.#socket.on('close', () => this.#close());
   }
@@ -67,7 +70,10 @@ export class RawClient {
     return this.#isClosed;
   }
 
-  /** undefined: the server closed the connection instead of answering. */
+  /**
+   * Sends the connect request. Resolves with undefined if the server closes the connection instead
+   * of responding.
+   */
   async greet(handshake: Handshake): Promise<Welcome | undefined> {
     const writer = new WireWriter().int(0).long(handshake.lastZxid).int(handshake.timeoutMs);
     writer.long(handshake.session).buffer(handshake.password);
@@ -79,8 +85,8 @@ export class RawClient {
   }
 
   /**
-   * In one write; resolves when each is answered, or the connection is over. Whoever could not prove to be somebody
-   * is sent away after the answer.
+   * Sends the requests in one write. Resolves when all have been answered or the connection has
+   * closed. After an authentication failure, it also waits for the server to disconnect.
    */
   async ask(asks: readonly Ask[], relativeZxid: (ask: Ask) => bigint): Promise<void> {
     const frames = asks.map((ask) => {
@@ -94,7 +100,7 @@ export class RawClient {
     if (this.#isUnproven) await this.untilClosed();
   }
 
-  /** Bytes as they are, which a server answers by ending the connection. */
+  /** Sends raw invalid bytes and waits for the server to close the connection. */
   async spoil(bytes: Uint8Array): Promise<void> {
     this.#socket.write(bytes);
     await this.untilClosed();
@@ -104,7 +110,10 @@ export class RawClient {
     return this.#until(() => false);
   }
 
-  /** Without a word, as when a process is killed; nothing more is heard. */
+  /**
+   * Drops the connection without closing the session, as a killed process would. Nothing more is
+   * reported.
+   */
   async abandon(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -113,7 +122,7 @@ export class RawClient {
     await closed;
   }
 
-  /** Or until the connection is over, or patience. */
+  /** Waits until the condition holds, the connection closes or the timeout expires. */
   #until(isDone: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
@@ -183,7 +192,7 @@ export class RawClient {
     const isSuccess = error === 0;
     this.#isUnproven = error === AUTH_FAILED || error === UNIMPLEMENTED;
     const result = isSuccess ? readBody(reader, opcodeOf(asked.ask), nameSession) : null;
-    // What follows an error is read by no client.
+    // Clients never read the bytes after an error code, so ignore them.
     const rest = isSuccess ? reader.rest : 0;
     const body = { isInOrder: xid === asked.xid, error, result, rest };
     this.#listener.hear({ what: 'answer', zxid, ask: asked.ask, kind: error, body });

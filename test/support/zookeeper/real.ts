@@ -1,4 +1,7 @@
-/** ZooKeeper itself, from Debian's package: three servers on free ports, which end with the test. */
+/**
+ * Runs a real three-server ZooKeeper ensemble from Debian's package on free ports. It is stopped
+ * when the test finishes.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

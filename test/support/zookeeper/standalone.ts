@@ -1,6 +1,6 @@
 /**
- * ZooKeeper itself, one server on a free port, with nothing left of it at the end. It takes sessions as short and as
- * long as Rollcall does, and does not wait for its disk.
+ * Runs one real ZooKeeper server on a free port and removes all its files afterwards. It accepts
+ * the same range of session timeouts as Rollcall and does not fsync.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -27,14 +27,14 @@ const FLAGS = [
 
 export interface Standalone {
   readonly port: number;
-  /** As by a power cut; what it has written stays. */
+  /** Kills the server with SIGKILL. The data that it has written is kept. */
   kill(): Promise<void>;
-  /** After `kill`. Resolves when it serves. */
+  /** Restarts the server after `kill`. Resolves once it is serving. */
   start(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Resolves when it serves. */
+/** Starts a standalone ZooKeeper server. Resolves once it is serving. */
 export async function startStandalone(): Promise<Standalone> {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
   const [port] = (await freePorts(1)) as [number];
@@ -42,7 +42,7 @@ export async function startStandalone(): Promise<Standalone> {
   writeFileSync(config, configuration(port, folder));
   const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
   const java = ['java', ...FLAGS, '-cp', classPath(), main, config];
-  // It does not outlive this process, however that ends.
+  // `setpriv` kills the server when this process exits for any reason.
   const launch = () => spawn('setpriv', ['--pdeathsig', 'KILL', ...java], { stdio: 'ignore' });
   let child = launch();
   const kill = async (): Promise<void> => {

@@ -1,11 +1,13 @@
 /**
- * Runs a program that drives a ZooKeeper client through what it can do, does for it what no client can, and
- * gathers what came of each step. Programs say one thing a line:
+ * Runs a test program that exercises a ZooKeeper client, injects the faults that it requests, and
+ * collects the result of each step. The program prints one message per line:
  *
- *     ok FEATURE: STEP
- *     FAILED FEATURE: STEP: REASON
- *     ask kill leader | kill PORT | kill majority | start all | freeze PATH     answered with "done"
- *     end
+ * ```text
+ * ok FEATURE: STEP
+ * FAILED FEATURE: STEP: REASON
+ * ask kill leader | kill PORT | kill majority | start all | freeze PATH     (the reply is "done")
+ * end
+ * ```
  */
 import { onTestFinished } from 'vitest';
 import { until } from '../drill.js';
@@ -15,10 +17,13 @@ import { askWord } from './words.js';
 
 const TAKEN = /^(ok|FAILED) ([^:]+): /;
 
-/** Of one client: by feature, what failed of it. */
+/** The results of one client: the failure lines of each feature. */
 export type Steps = ReadonlyMap<string, readonly string[]>;
 
-/** `patienceMs` is for a single step; by default that of other programs. */
+/**
+ * Runs a test program against the ensemble. `stepTimeoutMs` applies to each step and defaults to
+ * the usual timeout for test programs.
+ */
 export async function takeSteps(
   command: readonly string[],
   ensemble: Ensemble,
@@ -73,7 +78,10 @@ async function victims(what: string, { ensemble, killed }: Scene): Promise<reado
   return ensemble.ports.filter((port) => !killed.has(port)).slice(1);
 }
 
-/** As a machine that stands still: the session ends without its client noticing. */
+/**
+ * Suspends the program, like a paused machine, until its session has expired without the client
+ * noticing.
+ */
 async function freezeUntilGone(path: string, { program, ensemble, killed }: Scene): Promise<void> {
   const alive = ensemble.ports.find((port) => !killed.has(port))!;
   const isThere = async (): Promise<boolean> =>

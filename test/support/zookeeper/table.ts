@@ -1,6 +1,6 @@
 /**
- * The table of docs/compatibility/zookeeper.md: which client was seen doing what. Tests hold it to what they saw, and
- * `node test/tools/zookeeper-clients.mjs` prints it anew.
+ * Checks the client compatibility table in docs/compatibility/zookeeper.md against test results.
+ * `node test/tools/zookeeper-clients.mjs` regenerates the table.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -11,16 +11,22 @@ import { type Steps, takeSteps } from './steps.js';
 const DOCUMENT = fileURLToPath(
   new URL('../../../docs/compatibility/zookeeper.md', import.meta.url),
 );
-/** Where `node test/tools/zookeeper-clients.mjs` gathers results. */
+/** The file in which `node test/tools/zookeeper-clients.mjs` collects results. */
 const RESULTS = process.env.ROLLCALL_CLIENT_RESULTS;
-/** Between two worlds, and so in tests of their own. */
+/**
+ * Features that involve both ZooKeeper clients and Rollcall's own API, and therefore have separate
+ * tests.
+ */
 const APART = ['service discovery', 'registering with `register` alone'];
 
 export async function expectSteps(client: string, command: readonly string[]): Promise<void> {
   expectDocumented(client, await takeSteps(command, await startEnsemble()));
 }
 
-/** Nothing failed, and the document says exactly what was done. */
+/**
+ * Asserts that no step failed and that the documented features of the client are exactly those
+ * tested.
+ */
 export function expectDocumented(client: string, steps: Steps): void {
   for (const [feature, failures] of steps) note(client, feature, failures.length === 0);
   expect([...steps.values()].flat()).toEqual([]);

@@ -1,6 +1,6 @@
 /**
- * ZooKeeper's way of writing numbers, text and lists. On purpose nothing of it comes from `src`: what the door
- * reads and writes is judged by this.
+ * An independent implementation of ZooKeeper's Jute encoding of numbers, strings and lists. It
+ * deliberately shares no code with `src`, because it is used to verify the ZooKeeper adapter.
  */
 
 const NULL = -1;
@@ -53,7 +53,10 @@ export class WireWriter {
   }
 }
 
-/** Throws at a message that ends too early: the judge's own trouble, told as such. */
+/**
+ * Reads Jute-encoded values. It throws a plain error on a truncated message, so that the test
+ * reports it as a decoding failure.
+ */
 export class WireReader {
   readonly #bytes: Buffer;
   #at = 0;

@@ -1,9 +1,12 @@
-/** Four-letter words, which ZooKeeper and Rollcall answer alike. */
+/** Sends four-letter commands, which both ZooKeeper and Rollcall support. */
 import { connect } from 'node:net';
 
 const PATIENCE_MS = 2_000;
 
-/** Empty when nobody answers. */
+/**
+ * Sends a four-letter command and returns the response, or an empty string if the server does not
+ * respond.
+ */
 export async function askWord(port: number, word: string): Promise<string> {
   const socket = connect(port, '127.0.0.1').setEncoding('utf8');
   let answer = '';
@@ -11,11 +14,12 @@ export async function askWord(port: number, word: string): Promise<string> {
     answer += text;
   });
   socket.on('error', () => {});
-  // A ZooKeeper that is just starting may take the word, and forget the connection.
+  // A ZooKeeper server that is still starting may accept the command and never respond or close the
+  // connection.
   socket.setTimeout(PATIENCE_MS, () => socket.destroy());
-  // As `echo mntr | nc` does: that was all.
+  // Half-close after sending the command, as `echo mntr | nc` does.
   socket.end(word);
-  // After an error too.
+  // 'close' is also emitted after an error.
   await new Promise((resolve) => socket.once('close', resolve));
   return answer;
 }

@@ -1,4 +1,7 @@
-/** `rollcall bench performance|load|stress`: how much a cluster carries, and for how long. */
+/**
+ * `rollcall bench performance|load|stress`: load tests that measure the latency, maximum throughput
+ * and long-term stability of a cluster.
+ */
 
 import { readFile } from 'node:fs/promises';
 import type { MemberSummary } from '../../../client/index.js';
@@ -74,7 +77,7 @@ ${Object.entries(OPERATIONS)
   .map(([name, what]) => `  ${name.padEnd(10)} ${what}`)
   .join('\n')}`;
 
-/** Of all three; each has those it needs. */
+/** Flags of all three benchmarks. Each benchmark defines only those that it uses. */
 interface BenchFlags {
   readonly rate: number;
   readonly for: number;
@@ -84,7 +87,10 @@ interface BenchFlags {
 
 type Kind = (measure: Measure, flags: BenchFlags) => Promise<void>;
 
-/** What all three have; `perSecond` is the default of their rate. */
+/**
+ * Adds a benchmark subcommand with the arguments common to all three. `perSecond` is the default of
+ * `--rate`.
+ */
 function addKind(group: Command, name: string, run: Kind, perSecond: number): Command {
   return group
     .command(name)
@@ -96,7 +102,7 @@ function addKind(group: Command, name: string, run: Kind, perSecond: number): Co
     });
 }
 
-/** One rate for a while: how long requests take at it. */
+/** Measures request latency at a constant rate. */
 async function hold(measure: Measure, flags: BenchFlags): Promise<void> {
   await measure(flags.rate, WARM_UP_MS);
   const { outcome, cost } = await measure(flags.rate, flags.for);
@@ -105,7 +111,10 @@ async function hold(measure: Measure, flags: BenchFlags): Promise<void> {
   if (!isHeld(outcome)) throw notHeld(flags.rate, { outcome, cost });
 }
 
-/** Names the resource that was at its limit, if it can be told. */
+/**
+ * Creates the error for a rate that the cluster cannot sustain, naming the bottleneck if it is
+ * known.
+ */
 function notHeld(perSecond: number, { outcome, cost }: Measured): Exit {
   const message = `the cluster cannot keep up with ${perSecond} requests a second`;
   return new Failure(message, `limited by: ${describeLimit(outcome, cost)}`);
@@ -114,8 +123,8 @@ function notHeld(perSecond: number, { outcome, cost }: Measured): Exit {
 const STEP_FACTOR = 1.25;
 
 /**
- * More and more, until the cluster no longer follows. Held: nearly all are answered, and within a second. The last rate
- * that was is the knee.
+ * Increases the rate until the cluster cannot sustain it. A rate is sustained if nearly all
+ * requests succeed within one second. The last sustained rate is reported as the knee.
  */
 async function raise(measure: Measure, { rate, every, output }: BenchFlags): Promise<void> {
   await measure(rate, WARM_UP_MS);
@@ -139,7 +148,7 @@ async function raise(measure: Measure, { rate, every, output }: BenchFlags): Pro
   }
 }
 
-/** One rate for long: does anything grow, or get slower? */
+/** Soak test: holds one rate for a long time and reports whether memory use or latency grows. */
 async function endure(measure: Measure, flags: BenchFlags): Promise<void> {
   await measure(flags.rate, WARM_UP_MS);
   const stretches: Measured[] = [];
@@ -159,7 +168,7 @@ async function endure(measure: Measure, flags: BenchFlags): Promise<void> {
 
 type Drift = ReturnType<typeof driftOf>;
 
-/** Of each figure the first and the last. */
+/** Returns the p99 latency and each member's memory use in the first and in the last interval. */
 function driftOf(stretches: readonly Measured[]) {
   const [first, last] = [stretches[0]!, stretches.at(-1)!];
   const p99 = ({ outcome }: Measured): number => percentilesOf(outcome.latencies.get('all')).p99Ms;
@@ -180,7 +189,7 @@ function describeDrift({ p99Ms, members }: Drift): string[] {
   return ['', `p99      ${ms(first)} at first, ${ms(last)} at last`, ...rows];
 }
 
-/** What is printed of a load: a line for each stretch as it passes, and the table at the end. */
+/** A row of the final results table: the throughput and latency percentiles of one operation. */
 interface Row extends Omit<Percentiles, 'count'> {
   readonly operation: string;
   readonly perSecond: number;
@@ -202,7 +211,7 @@ const COLUMNS: readonly Column<Row>[] = [
   figure('MAX', ({ maxMs }) => ms(maxMs)),
 ];
 
-/** For people while it runs. */
+/** Prints a progress line for one measurement interval to stderr. */
 function noteStretch(perSecond: number, outcome: Outcome, cost: Cost): void {
   const { p50Ms, p99Ms } = percentilesOf(outcome.latencies.get('all'));
   const members = cost.members.map(
@@ -218,7 +227,10 @@ function noteStretch(perSecond: number, outcome: Outcome, cost: Cost): void {
   note(parts.join('  '));
 }
 
-/** The result: each operation, then all of them; `more` is for programs. */
+/**
+ * Prints one row per operation, then the total. `extraFields` appears only in machine-readable
+ * output.
+ */
 async function printOutcome(
   outcome: Outcome,
   output: Output,
@@ -237,7 +249,7 @@ async function printOutcome(
 
 const rank = (name: string): number => (name === 'all' ? 1 : 0);
 
-/** Three digits say enough. */
+/** Formats a number with three significant digits, or as an integer from 100 up. */
 function digits(value: number): string {
   return value >= 100 ? value.toFixed(0) : value.toPrecision(3);
 }
@@ -246,7 +258,7 @@ function ms(value: number): string {
   return value >= 1_000 ? `${digits(value / 1_000)} s` : `${digits(value)} ms`;
 }
 
-/** A stretch of load, with what it cost. */
+/** The result of one load interval, and the resources that it used. */
 interface Measured {
   readonly outcome: Outcome;
   readonly cost: Cost;
@@ -254,12 +266,14 @@ interface Measured {
 
 type Measure = (perSecond: number, durationMs: number) => Promise<Measured>;
 
-/** Connections, caches and compiled code settle in this time. */
+/** Warm-up time, in which connections open, caches fill and the JIT compiles hot code. */
 const WARM_UP_MS = 3_000;
-/** A server of a load has two: one in use, one warm. */
+/** Each simulated server has two connections: an active one and a warm standby. */
 const CONNECTIONS = 2;
 const FILES_BESIDES = 100;
-/** Node's own, and one for the event loop of each of ours. */
+/**
+ * Minimum process limit (`ulimit -u`): covers Node's internal threads and one thread per worker.
+ */
 const PROCESSES_MIN = 50;
 
 async function readScenario(file: string | undefined): Promise<Scenario> {
@@ -270,7 +284,10 @@ async function readScenario(file: string | undefined): Promise<Scenario> {
   return parseScenario(text);
 }
 
-/** Whatever comes of it, an interruption included, nothing of the load is left in the cluster. */
+/**
+ * Sets up the load generator and runs `benchmark`. Always removes the benchmark's data from the
+ * cluster, even after an error or an interrupt.
+ */
 async function withBench(
   command: Command,
   scenario: Scenario,
@@ -297,7 +314,10 @@ async function withBench(
   });
 }
 
-/** With another thread, as long as the event loops of those that there are hold it back. */
+/**
+ * Measures one load interval. While the generator's own event loops are the bottleneck, adds a
+ * worker thread and repeats the interval.
+ */
 async function measure(
   crew: Crew,
   members: readonly MemberSummary[],
@@ -326,7 +346,10 @@ function checkLimits({ services, instances }: Scenario): void {
   }
 }
 
-/** Rejects at Ctrl-C and the like, until the signal says that nobody waits for that any longer. */
+/**
+ * Returns a promise that rejects on Ctrl-C or another termination signal. Stops listening when
+ * `cancelSignal` aborts.
+ */
 function interrupted(over: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     const stop = (): void => reject(new Exit(EXIT.interrupted, 'interrupted'));

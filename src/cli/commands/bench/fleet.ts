@@ -1,6 +1,7 @@
 /**
- * The servers of a load and everything that can happen to them, against a real cluster with the SDK. Each server has
- * a client of its own: a connection and a session, as the processes have that it stands for.
+ * The simulated servers of a benchmark and the operations that it runs on them, using the SDK
+ * against a real cluster. Like a real process, each server has its own client, connection and
+ * session.
  */
 
 import { type AddressInfo, createServer, connect as openSocket, type Socket } from 'node:net';
@@ -17,7 +18,7 @@ import type { OperationName, Scenario } from './scenario.js';
 
 export interface FleetPlan {
   readonly endpoints: readonly string[];
-  /** Prefix of all names that it makes. */
+  /** Prefix of all service names and node paths that the fleet creates. */
   readonly prefix: string;
   readonly scenario: Scenario;
 }
@@ -28,20 +29,25 @@ interface Server {
 }
 
 const NODES_MAX = 100;
-/** Of data in all of its nodes: a bench measures requests, not how much fits. */
+/**
+ * Maximum total data in the fleet's nodes. The benchmark measures requests, not storage capacity.
+ */
 const BYTES_MAX = 10 * 1024 * 1024;
-/** Servers that start at the same time, so that a start is no storm. */
+/** Number of servers started concurrently, to avoid a connection storm at startup. */
 const STARTS_AT_ONCE = 20;
-/** A server that died leaves as soon as the cluster allows. */
+/**
+ * The shortest grace period that the cluster allows, so that a crashed server is deregistered
+ * quickly.
+ */
 const GRACE_MS = 250;
-/** Until a subscriber hears of a death: far beyond any that is worth a figure. */
+/** Timeout for a subscriber to be notified of a crash. Far above any latency worth reporting. */
 const CRASH_MS_MAX = 10_000;
 const LABEL = 'rollcall bench';
 
 export class Fleet {
   readonly #operations: Readonly<Record<OperationName, () => Promise<unknown>>>;
   readonly #underWay = new Set<Promise<unknown>>();
-  /** Aborts when it closes. */
+  /** Aborted when the fleet closes. */
   readonly #over = new AbortController();
   readonly #plan: FleetPlan;
   readonly #servers: Server[] = [];
@@ -98,7 +104,10 @@ export class Fleet {
     await done.finally(() => this.#underWay.delete(done));
   }
 
-  /** Takes off the roll and out of the tree whatever it made, be it under way. */
+  /**
+   * Deregisters all servers and deletes all nodes that the fleet created, including those of
+   * in-flight operations.
+   */
   async close(): Promise<void> {
     this.#over.abort();
     await Promise.allSettled(this.#underWay);
@@ -106,7 +115,8 @@ export class Fleet {
     await Promise.all(others.map(({ client }) => client.close()));
     if (last === undefined) return;
     await last.registration.close();
-    // Members keep the places of many that died at once, and bring back those that had left, unless their service has gone.
+    // Delete the services too. After many simultaneous crashes, self-preservation retains the
+    // instances and reinstates removed ones, unless their service has been deleted.
     const paths = [this.#parent, ...this.#services.map(servicePath)];
     await Promise.allSettled(paths.map((path) => last.client.delete(path, { recursive: true })));
     await last.client.close();
@@ -133,7 +143,7 @@ export class Fleet {
     return `${this.#plan.prefix}-${this.#turn % this.#plan.scenario.services}`;
   }
 
-  /** Of one server after the other. */
+  /** Returns the client of the next server, in round-robin order. */
   get #client(): Client {
     const server = this.#servers[this.#turn++ % this.#servers.length];
     if (server === undefined) throw new RollcallError('NO_INSTANCE', 'no server is left');
@@ -160,7 +170,10 @@ export class Fleet {
     await view.ready({ min: 0 });
   }
 
-  /** What it stands for would stay; here it makes room for the next. */
+  /**
+   * Starts a server and closes it once it has registered. A real server would keep running, but the
+   * fleet must not grow.
+   */
   async #boot(): Promise<void> {
     const { client } = await this.#start();
     void client.close();
@@ -178,7 +191,10 @@ export class Fleet {
     await former.client.close();
   }
 
-  /** It dies as soon as its subscriber has seen it. */
+  /**
+   * Starts a server, drops its connection as soon as a subscriber has seen it, and waits until the
+   * subscriber is notified of the crash.
+   */
   async #crash(): Promise<void> {
     const { endpoints } = this.#plan;
     const relay = await openRelay(endpoints[this.#named % endpoints.length]!);
@@ -200,7 +216,10 @@ export class Fleet {
   }
 }
 
-/** A suspect counts as gone: the cluster has noticed the crash. */
+/**
+ * Returns whether the event removes the instance or marks it as suspect. Either means that the
+ * cluster has detected the crash.
+ */
 function isGone(event: InstanceEvent, id: string): boolean {
   if (event.type === 'leave') return event.instance.id === id;
   return event.type === 'change' && event.instance.id === id && event.instance.suspect === true;
@@ -213,7 +232,10 @@ function isThere(event: InstanceEvent, id: string): boolean {
 
 const HOST = '127.0.0.1';
 
-/** A way to a member that can be cut: what the member sees then is a machine that died. */
+/**
+ * Starts a TCP proxy to a member. Disconnecting the proxy looks to the member like a crash of the
+ * client's machine.
+ */
 async function openRelay(target: string) {
   const sockets = new Set<Socket>();
   const server = createServer((near) => {
@@ -233,7 +255,7 @@ async function openRelay(target: string) {
   });
   return {
     endpoint: `${HOST}:${(server.address() as AddressInfo).port}`,
-    /** At once, and nobody comes through again. */
+    /** Closes all connections immediately and stops accepting new ones. */
     cut: () => {
       server.close();
       for (const socket of sockets) socket.destroy();

@@ -1,4 +1,7 @@
-/** What came of a stretch of load: merged from the generator's threads, and judged. */
+/**
+ * Benchmark results: merges the measurements of the worker threads, samples resource usage and
+ * identifies the bottleneck.
+ */
 
 import { cpus } from 'node:os';
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
@@ -6,23 +9,35 @@ import type { MemberSummary } from '../../../client/index.js';
 import { metricIn, readMetrics } from '../../direct-fetch.js';
 import type { OperationName } from './scenario.js';
 
-/** As a thread tells it: this crosses to another thread as it is. */
+/**
+ * The result of one load interval, as reported by a worker thread. It is sent between threads by
+ * structured clone.
+ */
 export interface Outcome {
-  /** Microseconds from the moment that each was due; of those that were answered well. */
+  /**
+   * Latencies of successful requests in microseconds, measured from each request's scheduled start.
+   */
   readonly latencies: ReadonlyMap<OperationName | 'all', RecordableHistogram>;
-  /** By the code of their error. */
+  /** Number of failed requests, by error code. */
   readonly failures: ReadonlyMap<string, number>;
-  /** Too many were under way: not begun at all. */
+  /** Number of requests that were never sent because too many were in flight. */
   readonly unsent: number;
   readonly seconds: number;
-  /** Share of the time in which the busiest thread had work: near 1 it measures itself. */
+  /**
+   * Event loop utilization (0 to 1) of the busiest worker thread. Near 1, the generator itself is
+   * the bottleneck.
+   */
   readonly busy: number;
 }
 
-/** Of those in a second or more, most callers have given up. */
+/**
+ * Highest p99 latency at which a rate counts as sustained. Most callers give up after one second.
+ */
 const PROMPT_MS = 1_000;
 const FAILED_SHARE_MAX = 0.01;
-/** Beyond this a thread begins requests late by its own fault. */
+/**
+ * Above this event loop utilization, a worker thread is too busy to send its requests on schedule.
+ */
 const BUSY_MAX = 0.85;
 
 export function merge(outcomes: readonly Outcome[]): Outcome {
@@ -65,7 +80,7 @@ export function failedOf({ failures, unsent }: Outcome): number {
   return [...failures.values()].reduce((sum, count) => sum + count, unsent);
 }
 
-/** "none failed", or how many, and of what. */
+/** Returns "none failed", or the number of failures for each error code. */
 export function describeFailed(outcome: Outcome): string {
   const { failures, unsent } = outcome;
   const parts = [...failures].map(([code, count]) => `${count} ${code}`);
@@ -73,7 +88,10 @@ export function describeFailed(outcome: Outcome): string {
   return parts.length === 0 ? 'none failed' : `failed: ${parts.join(', ')}`;
 }
 
-/** The cluster kept up: nearly all were answered, and soon. */
+/**
+ * Returns whether the cluster sustained the rate: at most 1% of requests failed and p99 latency was
+ * at most one second.
+ */
 export function isHeld(outcome: Outcome): boolean {
   const { count, p99Ms } = percentilesOf(outcome.latencies.get('all'));
   return failedOf(outcome) <= FAILED_SHARE_MAX * count && p99Ms <= PROMPT_MS;
@@ -84,13 +102,13 @@ export function isOwnLimit({ busy }: Pick<Outcome, 'busy'>): boolean {
 }
 
 /**
- * What a load costs the members, by their own metrics, and this machine, by its kernel. A member whose metrics cannot
- * be reached is left out: nothing is guessed.
+ * A sample of resource counters: those of the members from their metrics endpoints, and those of
+ * this machine from its kernel. Members whose metrics are unreachable are omitted, not estimated.
  */
 export interface Reading {
   readonly atMs: number;
   readonly members: readonly MemberReading[];
-  /** Of all processors of this machine, in any unit. */
+  /** Busy and total CPU time of this machine, summed over all cores, in an arbitrary unit. */
   readonly machine: { readonly busy: number; readonly all: number };
 }
 
@@ -103,15 +121,15 @@ interface MemberReading {
 }
 
 interface MemberCost extends Pick<MemberReading, 'name' | 'role' | 'residentBytes'> {
-  /** Processors it used, on average. */
+  /** Average number of CPU cores that the member used. */
   readonly cores: number;
-  /** Share of the time that it waited for its disk. */
+  /** Fraction of the time that the member spent in fsync. */
   readonly disk: number;
 }
 
 export interface Cost {
   readonly members: readonly MemberCost[];
-  /** Share of this machine's processors that were busy, with whatever. */
+  /** CPU utilization (0 to 1) of this machine, across all processes. */
   readonly machine: number;
 }
 
@@ -127,7 +145,7 @@ export function costBetween(before: Reading, after: Reading): Cost {
   const seconds = (after.atMs - before.atMs) / 1_000;
   const members = after.members.flatMap((now): MemberCost[] => {
     const then = before.members.find(({ name }) => name === now.name);
-    // One that was started anew counts from nothing.
+    // Skip a member that restarted during the interval, because its counters were reset.
     if (then === undefined || then.cpuSeconds > now.cpuSeconds) return [];
     const cores = (now.cpuSeconds - then.cpuSeconds) / seconds;
     const disk = (now.fsyncSeconds - then.fsyncSeconds) / seconds;
@@ -166,12 +184,15 @@ function readMachine(): Reading['machine'] {
   return { busy, all: busy + times.reduce((sum, { idle }) => sum + idle, 0) };
 }
 
-/** Of one processor: the core of a member runs on one. */
+/**
+ * Fraction of one CPU core above which a member is CPU-bound. A member's main loop is
+ * single-threaded.
+ */
 const CORE_FULL = 0.9;
 const MACHINE_FULL = 0.95;
 const DISK_FULL = 0.8;
 
-/** Which resource gave in, as far as it can be seen from here. */
+/** Describes the resource that limited throughput, as far as the collected metrics show. */
 export function describeLimit(outcome: Pick<Outcome, 'busy'>, cost: Cost): string {
   if (isOwnLimit(outcome)) {
     return `the load generator: its event loops are ${percent(outcome.busy)} busy; give it more processors, or run several`;

@@ -1,6 +1,6 @@
 /**
- * What a load consists of: the servers that are there all the time, and the shares of what happens besides. Read
- * from YAML.
+ * Benchmark scenarios, read from YAML: the number of long-running simulated servers and the mix of
+ * operations. Also contains the open-loop request scheduler.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +8,10 @@ import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
 import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
 import { UsageError } from '../../errors.js';
 
-/** What can happen, from the moment that it is due until what is said here. */
+/**
+ * The benchmark operations. Each is timed from its scheduled start until the end point in its
+ * description.
+ */
 export const OPERATIONS = {
   get: 'read a node, linearizable',
   set: 'write a node, durable at a majority',
@@ -27,15 +30,18 @@ export type Mix = Readonly<Partial<Record<OperationName, number>>>;
 
 export interface Scenario {
   readonly services: number;
-  /** Of each service: servers with a connection and a session of their own, which they keep alive. */
+  /** Number of simulated servers per service. Each keeps its own connection and session alive. */
   readonly instances: number;
-  /** Of data in each node that is read and written. */
+  /** Data size of each node that is read and written. */
   readonly bytes: number;
-  /** In any unit: only their proportions count. */
+  /** Relative weights of the operations. Only their ratios matter. */
   readonly mix: Mix;
 }
 
-/** A fleet on a busy day: callers look things up, some start, a deployment is under way, now and then one dies. */
+/**
+ * Models a busy day: mostly lookups, some server starts, a rolling deployment and an occasional
+ * crash.
+ */
 export const DEFAULT_SCENARIO: Scenario = {
   services: 10,
   instances: 5,
@@ -47,7 +53,10 @@ const COUNTS_MAX = { services: 1_000, instances: 1_000, bytes: NODE_DATA_BYTES_M
 type CountName = keyof typeof COUNTS_MAX;
 const REMEDY = 'see the example in `rollcall bench --help`';
 
-/** What is not stated is as in the default. Throws a UsageError that says what is wrong. */
+/**
+ * Parses a YAML scenario, using the defaults for omitted settings. Throws a UsageError if it is
+ * invalid.
+ */
 export async function parseScenario(text: string): Promise<Scenario> {
   const given = await read(text);
   const known = [...Object.keys(COUNTS_MAX), 'mix'];
@@ -56,7 +65,10 @@ export async function parseScenario(text: string): Promise<Scenario> {
   return { ...DEFAULT_SCENARIO, ...Object.fromEntries(counts), mix: mixOf(given.mix) };
 }
 
-/** Only who brings a scenario pays for YAML. */
+/**
+ * Parses YAML text that must be a mapping. The parser is loaded lazily, so that runs without a
+ * scenario file do not pay for it.
+ */
 async function read(text: string): Promise<Readonly<Record<string, unknown>>> {
   const { parse } = await import('yaml');
   let given: unknown;
@@ -90,10 +102,13 @@ function mixOf(given: unknown): Mix {
   throw new UsageError('mix: at least one operation needs a share above 0', REMEDY);
 }
 
-/** 1/φ: its multiples fill the interval from 0 to 1 evenly, wherever one stops. */
+/** 1/φ. Its multiples modulo 1 form a low-discrepancy sequence: any prefix covers [0, 1) evenly. */
 const GOLDEN = 0.6180339887498949;
 
-/** The operation of request number `n`: each keeps its share over any stretch of them, without chance. */
+/**
+ * Picks the operation for request number `n` deterministically, so that any range of requests
+ * matches the weights of the mix.
+ */
 export function operationOf(mix: Mix, n: number): OperationName {
   const shares = Object.entries(mix) as [OperationName, number][];
   let left = ((n * GOLDEN) % 1) * shares.reduce((sum, [, share]) => sum + share, 0);
@@ -117,18 +132,22 @@ const firstLine = (error: unknown): string => String((error as Error).message).s
 interface Arrivals {
   readonly perSecond: number;
   readonly durationMs: number;
-  /** `dueMs` is a time of `performance.now()`. */
+  /** Starts one request. `dueMs` is its scheduled start on the `performance.now()` clock. */
   readonly begin: (dueMs: number) => void;
-  /** Nobody wants the rest once it aborts. */
+  /** Stops the scheduling of further requests when aborted. */
   readonly signal: AbortSignal;
 }
 
-/** Begun in one go by a generator that is late: a few milliseconds of work. */
+/**
+ * Maximum number of overdue requests started before yielding to the event loop: a few milliseconds
+ * of work.
+ */
 const BURST_MAX = 200;
 
 /**
- * Begins requests when they are due, whatever has become of the earlier ones: a system that stalls does not get fewer of
- * them, and what waits is counted as waiting (no coordinated omission).
+ * Open-loop scheduler: starts requests at a fixed rate, whether or not earlier ones have completed.
+ * A stalled cluster therefore gets no fewer requests, and queueing time counts as latency (no
+ * coordinated omission).
  */
 export async function arrive({ perSecond, durationMs, begin, signal }: Arrivals): Promise<void> {
   const startMs = performance.now();

@@ -1,6 +1,7 @@
 /**
- * A thread of the generator: a fleet of its own, and one stretch of load after the other, as the main thread asks. It
- * says how busy its own event loop was, because a generator at its limit measures itself.
+ * Worker thread of the load generator. It runs its own fleet of simulated servers and one load
+ * interval per request from the main thread. It reports its event loop utilization, because a
+ * saturated generator distorts the measured latencies.
  */
 import { createHistogram, performance, type RecordableHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,25 +11,25 @@ import { Fleet, type FleetPlan } from './fleet.js';
 import type { Outcome } from './outcome.js';
 import { arrive, type OperationName, operationOf } from './scenario.js';
 
-/** Load for a while. */
+/** A period of load at a constant rate. */
 export interface Stretch {
   readonly perSecond: number;
   readonly durationMs: number;
 }
 
-/** What the main thread asks for. */
+/** A message from the main thread to a worker. */
 export type Request = Stretch | 'close';
 
-/** What it is answered. */
+/** A message from a worker to the main thread. */
 export type Answer =
   | { readonly type: 'ready' }
   | { readonly type: 'outcome'; readonly outcome: Outcome }
-  /** In words: an error of ours loses its code on the way. */
+  /** Carries only the message, because structured cloning would drop the error's code. */
   | { readonly type: 'failed'; readonly message: string };
 
-/** Requests under way at once: a cluster that is this far behind has lost the race. */
+/** Maximum number of in-flight requests. A cluster that is this far behind is overloaded. */
 const OPEN_MAX = 5_000;
-/** For what is under way at the end of a stretch. */
+/** How long to wait for in-flight requests at the end of an interval. */
 const LAST_ANSWERS_MS = 5_000;
 
 class Counts {

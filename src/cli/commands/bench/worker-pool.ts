@@ -1,4 +1,7 @@
-/** The threads of the load generator. They stand beside the file that they run: a bundle has all of that in one folder. */
+/**
+ * Worker thread pool of the load generator. This file must stay next to the worker script, because
+ * the bundle puts both in one directory.
+ */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
@@ -8,15 +11,21 @@ import type { FleetPlan } from './fleet.js';
 import { merge, type Outcome } from './outcome.js';
 import type { Answer, Request, Stretch } from './thread.js';
 
-/** Beyond one for each processor they only take turns. */
+/** One thread per CPU. Additional threads would only compete for the same cores. */
 const THREADS_MAX = availableParallelism();
-/** Time to deregister at the end, from a cluster that may be gone. */
+/**
+ * Time that a worker gets to deregister its servers at shutdown, in case the cluster is
+ * unreachable.
+ */
 const CLOSE_MS_MAX = 10_000;
-/** The error of a thread that has ended. */
+/** The value of `threadId` after a worker has exited. */
 const ENDED = -1;
 const SEE = 'see `rollcall status`, then try again';
 
-/** The generator's threads: each has its event loop and its servers, and all of them share the load. */
+/**
+ * Splits the load evenly across worker threads. Each worker has its own event loop and simulated
+ * servers.
+ */
 export class Crew {
   readonly #plan: Omit<FleetPlan, 'prefix'>;
   readonly #run = randomBytes(4).toString('hex');
@@ -35,7 +44,10 @@ export class Crew {
     return this.size < THREADS_MAX;
   }
 
-  /** One thread more, with its servers on the roll. Rejects once it is closed. */
+  /**
+   * Starts another worker and waits until its servers are registered. Rejects if the pool is
+   * closed.
+   */
   async grow(): Promise<void> {
     if (this.#isClosed) throw new Exit(EXIT.interrupted);
     const prefix = `bench-${this.#run}-${this.size}`;
@@ -45,7 +57,9 @@ export class Crew {
     await answered(thread);
   }
 
-  /** Rejects once it is closed. */
+  /**
+   * Runs one load interval on all workers and merges their results. Rejects if the pool is closed.
+   */
   async load({ perSecond, durationMs }: Stretch): Promise<Outcome> {
     if (this.#isClosed) throw new Exit(EXIT.interrupted);
     const share = { perSecond: perSecond / this.size, durationMs };
@@ -53,13 +67,16 @@ export class Crew {
     return merge(answers.flatMap((it) => (it.type === 'outcome' ? [it.outcome] : [])));
   }
 
-  /** Takes off the roll and out of the tree whatever was made for the load, be it under way. */
+  /**
+   * Stops the workers, which deregister their servers and delete their nodes, including those of
+   * in-flight operations.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(
       this.#threads.splice(0).map(async (thread) => {
         thread.postMessage('close' satisfies Request);
-        // Whatever it dies of now, nobody is left to be told.
+        // Ignore worker errors during shutdown: there is no caller left to report them to.
         thread.on('error', () => {});
         const patience = setTimeout(() => void thread.terminate(), CLOSE_MS_MAX);
         if (thread.threadId !== ENDED) await once(thread, 'exit').catch(() => {});

@@ -1,4 +1,7 @@
-/** `rollcall cert init|member|client|show`: certificates by which members and clients know each other. */
+/**
+ * `rollcall cert init|member|client|show`: creates and inspects TLS certificates for members and
+ * clients.
+ */
 import { isIP } from 'node:net';
 import { InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_CLUSTER } from '../../../model/cluster-epoch.js';
@@ -8,7 +11,7 @@ import type { ClientFlags, InitFlags, MemberFlags } from './issue.js';
 
 const AUTHORITY_DAYS = 3650;
 const MEMBER_DAYS = 365;
-/** A century: dates in certificates end at the year 9999. */
+/** Maximum validity: 100 years. X.509 dates cannot go beyond the year 9999. */
 const DAYS_MAX = 36_500;
 
 export function addCert(program: Command): void {
@@ -80,7 +83,10 @@ function parseDays(text: string): number {
   throw new InvalidArgumentError(`Expected at most ${DAYS_MAX} days.`);
 }
 
-/** What clients compare with the name that they dialled; some refuse a whole certificate for more. */
+/**
+ * A valid DNS name for a subject alternative name, which clients compare with the host that they
+ * dialed. Some clients reject the whole certificate if a name contains other characters.
+ */
 const DNS_NAME = /^(\*\.)?[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/i;
 
 function collectHost(text: string, earlier: readonly string[] = []): string[] {

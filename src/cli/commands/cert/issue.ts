@@ -1,4 +1,7 @@
-/** `rollcall cert init`, `cert member` and `cert client`: files of a CA, and of those whose certificates it signs. */
+/**
+ * `rollcall cert init`, `cert member` and `cert client`: write the certificate and key files of a
+ * CA and of the members and clients that it signs.
+ */
 import type { X509Certificate } from 'node:crypto';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,7 +14,7 @@ import { note, printLine } from '../../output.js';
 import { clusterOf, mintAuthority, mintClient, mintMember, type Pair } from './mint.js';
 
 const AUTHORITY = 'ca';
-/** For clients on the machine of the member itself. */
+/** Always included in member certificates, for clients on the same machine. */
 const LOOPBACK = ['localhost', '127.0.0.1', '::1'];
 
 export interface InitFlags {
@@ -42,7 +45,8 @@ export async function issueMember(name: string | undefined, flags: MemberFlags):
   const identity = { cluster: authority.cluster, member };
   const paths = pathsOf(flags.dir, member);
   const { host: given = [], renew, days } = flags;
-  // Looked at whether its names are wanted or not: the CA lies beside it.
+  // Check the existing certificate even if --host replaces its names, so that a renewal cannot
+  // overwrite another one, such as the CA in the same directory.
   const names = renew && (await namesToRenew(paths, memberUri(identity)));
   const kept = names ? names.flatMap((name) => HOST.exec(name)?.[1] ?? []) : LOOPBACK;
   const hosts = given.length > 0 ? [...LOOPBACK, ...given] : kept;
@@ -83,7 +87,10 @@ function chosenMember(name: string | undefined, any: true | undefined): string {
   return name ?? ANY;
 }
 
-/** Its certificate, key and cluster, checked as those of a member are. */
+/**
+ * Reads the CA's certificate, key and cluster name, and validates them like the credentials of a
+ * member.
+ */
 async function readAuthority(folder: string): Promise<Pair & { readonly cluster: string }> {
   const paths = pathsOf(folder, AUTHORITY);
   const authority = await readCredentials({ ...paths, ca: paths.cert }, Date.now()).catch(
@@ -104,7 +111,10 @@ async function readAuthority(folder: string): Promise<Pair & { readonly cluster:
 
 const HOST = /^(?:DNS|IP Address):(.+)$/;
 
-/** What the certificate to renew names. Fails when it is of anybody else. */
+/**
+ * Returns the subject alternative names (SANs) of the certificate to renew. Throws if it belongs to
+ * an identity other than `uri`.
+ */
 async function namesToRenew({ cert: path }: Pair, uri: string): Promise<readonly string[]> {
   const [old]: [X509Certificate, ...unknown[]] = certificatesIn(await readText(path), path);
   const names = old.subjectAltName?.split(', ') ?? [];
@@ -117,14 +127,15 @@ const PERMISSIONS = 0o777;
 const EVERYBODY = 0o007;
 
 /**
- * Where certificates and their keys lie: NAME.crt and NAME.key in one folder. Keys are for their owner's eyes alone.
- * Nothing is overwritten but by a renewal, which members may watch: they never see half a file. Paths of a pair.
+ * Returns the paths of a certificate and its key: NAME.crt and NAME.key in one directory. New keys
+ * are readable only by their owner. Only a renewal overwrites files, and it does so atomically
+ * because members may be watching them.
  */
 function pathsOf(folder: string, name: string): Pair {
   return { cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) };
 }
 
-/** Fails when either file is there, and leaves both as they were. */
+/** Writes a new certificate and key. If either file exists, throws and leaves both unchanged. */
 async function writeNew(paths: Pair, pair: Pair, folder: string): Promise<void> {
   await makeDirectory(folder, PRIVATE_FOLDER);
   await writeOnce(paths.key, pair.key, PRIVATE_FILE);
@@ -143,16 +154,17 @@ async function writeOnce(path: string, text: string, mode: number): Promise<void
 
 async function replace(paths: Pair, pair: Pair): Promise<void> {
   const modes = { cert: await modeOf(paths.cert), key: await modeOf(paths.key) };
-  // The group of a member may be allowed to read its key, everybody is not.
+  // Preserve group access to the key, which a member may rely on, but never make it world-readable.
   const keyMode = (modes.key ?? PRIVATE_FILE) & ~EVERYBODY;
-  // One appears right after the other: for as long as they do not match, nobody can take them.
+  // Nest the writes so that the two renames happen back to back: the pair cannot be loaded while
+  // certificate and key do not match.
   await writeWhole(paths.cert, modes.cert ?? CERTIFICATE_MODE, async (cert) => {
     await cert.writeFile(pair.cert);
     await writeWhole(paths.key, keyMode, (key) => key.writeFile(pair.key));
   });
 }
 
-/** undefined: there is no such file. */
+/** Returns the permission bits of a file, or undefined if it does not exist. */
 async function modeOf(path: string): Promise<number | undefined> {
   return stat(path).then(
     ({ mode }) => mode & PERMISSIONS,

@@ -1,8 +1,9 @@
 /**
- * Makes certificates: a CA for a cluster, and those of its members and clients. Their profile is what the TLS stacks of Node, Go,
- * Java, Python and OpenSSL all accept; each extension is there because one of them refuses without it.
+ * Generates X.509 certificates: a cluster's CA, and member and client certificates signed by it.
+ * The profile is accepted by the TLS stacks of Node, Go, Java, Python and OpenSSL; each extension
+ * is required by at least one of them.
  */
-// The library below needs it first.
+// This polyfill must be imported before the X.509 library.
 import 'reflect-metadata';
 import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -25,7 +26,7 @@ import {
   memberUri,
 } from '../../../security/tls/uri-identity.js';
 
-/** PEM texts. */
+/** A certificate and its private key, both in PEM format. */
 export interface Pair {
   readonly cert: string;
   readonly key: string;
@@ -33,15 +34,17 @@ export interface Pair {
 
 export interface MemberTerms {
   readonly identity: MemberIdentity;
-  /** Names and IP addresses that the member is dialled by. */
+  /** Host names and IP addresses at which clients and peers connect to the member. */
   readonly hosts: readonly string[];
   readonly days: number;
 }
 
 const DAY_MS = 86_400_000;
-/** Clocks differ, and a new certificate is used at once. */
+/**
+ * Certificates are backdated by this much, so that they are valid immediately despite clock skew.
+ */
 const BACKDATED_MS = 3_600_000;
-/** Ed25519 is refused by gRPC's own TLS stack. */
+/** ECDSA P-256, because the TLS stack bundled with gRPC rejects Ed25519. */
 const KEYS = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const AUTHORITY_NAME = 'Rollcall CA';
 
@@ -60,21 +63,29 @@ export async function mintAuthority(cluster: string, days: number): Promise<Pair
   return pairOf(certificate, keys.privateKey);
 }
 
-/** The cluster that `mintAuthority` made it for; undefined: it is of other making. */
+/**
+ * Returns the cluster name in a CA certificate, or undefined if `mintAuthority` did not create it.
+ */
 export function clusterOf(authority: string): string | undefined {
   const { subjectName } = new X509Certificate(authority);
   const [name] = subjectName.getField('CN');
   return name === AUTHORITY_NAME ? subjectName.getField('O')[0] : undefined;
 }
 
-/** Ends no later than its CA. Throws INVALID_ARGUMENT for a name against the rules. */
+/**
+ * Issues a member certificate that expires no later than its CA. Throws INVALID_ARGUMENT for an
+ * invalid name.
+ */
 export function mintMember(authority: Pair, { identity, hosts, days }: MemberTerms): Promise<Pair> {
   const { cluster, member: name } = identity;
   const uses = [ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth];
   return mint(authority, { cluster, name, uri: memberUri(identity), hosts, uses, days });
 }
 
-/** As `mintMember`. Good for no server: some clients take its name for that of a host. */
+/**
+ * Like `mintMember`, but for client authentication only. It must not be usable by a server, because
+ * some TLS clients treat the common name as a host name.
+ */
 export function mintClient(
   authority: Pair,
   { identity, days }: { readonly identity: ClientIdentity; readonly days: number },
@@ -132,6 +143,6 @@ function signingKeyOf(pem: string): Promise<webcrypto.CryptoKey> {
 
 function pairOf(certificate: X509Certificate, key: webcrypto.CryptoKey): Pair {
   const pem = KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' });
-  // The library ends it without a newline, and files are put together with `cat`.
+  // The library omits the final newline. Add it, so that PEM files can be concatenated with `cat`.
   return { cert: `${certificate.toString('pem').trimEnd()}\n`, key: pem.toString() };
 }

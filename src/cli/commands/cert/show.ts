@@ -1,4 +1,7 @@
-/** `rollcall cert show`: whose certificate it is, what it names, until when, and what is wrong with it. */
+/**
+ * `rollcall cert show`: prints a certificate's identity, subject alternative names, expiry and
+ * validation errors.
+ */
 import {
   certificatesIn,
   datesProblem,

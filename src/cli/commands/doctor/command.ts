@@ -1,4 +1,7 @@
-/** `rollcall doctor`: what is wrong with the cluster and its machines, or soon will be, each with what helps. */
+/**
+ * `rollcall doctor`: diagnoses current and imminent problems of the cluster and its machines, with
+ * a hint for each.
+ */
 
 import { writeFile } from 'node:fs/promises';
 import { gzipSync } from 'node:zlib';
@@ -65,7 +68,10 @@ function reportRow(facts: ClusterFacts, findings: readonly Finding[]): object {
   return { findings, ok: wellChecks(facts, findings), members: examined };
 }
 
-/** A member examines itself for two seconds at most, and the one that passes the question on gives it half of this. */
+/**
+ * Timeout of a diagnose request. A member's self-check takes at most two seconds, and a forwarding
+ * member allows it half of this timeout.
+ */
 const EXAMINATION_TIMEOUT_MS = 5_000;
 
 async function readFacts(client: Client): Promise<ClusterFacts> {
@@ -88,19 +94,20 @@ async function examine(client: Client, row: MemberView): Promise<MemberFacts> {
   }
 }
 
-/** Of events: a day. */
+/** The support bundle includes the events of the last 24 hours. */
 const SINCE_MS = 24 * 3_600_000;
 const ACTS_MAX = 200;
 const METRICS_TIMEOUT_MS = 3_000;
 
 /**
- * What a maintainer would ask for, as JSON that whoever sends it can read first. What nodes hold, keys, tokens and the environment
- * are left out: nothing here asks for them. Answers its size in words. Rejects when the file is there already.
+ * Writes the support bundle as JSON, so that the user can review it before sending it. It never
+ * contains node data, keys, tokens or environment variables. Returns the formatted file size.
+ * Rejects if the file already exists.
  */
 async function writeBundle(file: string, content: object): Promise<string> {
   const text = `${jsonText(content, 2)}\n`;
   const bytes = file.endsWith('.gz') ? gzipSync(text) : Buffer.from(text);
-  // It names services and addresses.
+  // Make the file private, because it contains service names and addresses.
   await writeFile(file, bytes, { mode: PRIVATE_FILE, flag: 'wx' });
   return describeSize(bytes.length);
 }
@@ -132,13 +139,16 @@ async function memberRow({ member, view, ...rest }: MemberFacts): Promise<object
   return { member, view: view ?? null, ...rest, metrics };
 }
 
-/** Where they cannot be had, the reason stands in their place. */
+/** Returns a member's metric lines, or an error message if they cannot be fetched. */
 function metricsOf(address: string): Promise<readonly string[] | string> {
   const asked = readMetrics(address, METRICS_TIMEOUT_MS);
   return asked.then((text) => text.split('\n').filter((line) => /^[^#]/.test(line)), reasonOf);
 }
 
-/** A part that cannot be had leaves the others. */
+/**
+ * Converts an error to text for the bundle, so that one unavailable section does not fail the
+ * others.
+ */
 function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,7 @@
-/** What the doctor looks at, and what it says of it: the worst first, each with its hint; and what is well. Pure. */
+/**
+ * The checks of `rollcall doctor` and the formatting of its report: findings by severity, each with
+ * a hint, then the checks that passed. Contains only pure functions.
+ */
 
 import type { MemberDiagnostics, MemberStatusView, ServiceSummary } from '../../../client/index.js';
 import { describeStates } from '../../../format/expected-instances.js';
@@ -34,17 +37,18 @@ function rank({ level, check }: Finding): number {
   return LEVELS.indexOf(level) * CHECKS.length + CHECKS.indexOf(check);
 }
 
-/** One alone is not to be compared with anybody. */
+/** Checks that compare members with each other, and so need at least two members. */
 const COMPARED: readonly Check[] = ['clocks', 'versions'];
 
 type Looked = Pick<ClusterFacts, 'members' | 'unhealthy'>;
 
-/** Whether there was anything to look at, of that member. */
+/** For each check, whether the data that it needs was available for a given member. */
 const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
   quorum: () => true,
   members: () => true,
   services: () => true,
-  // A way to one that answers nobody is no finding, and is not well either.
+  // A failed probe of a member that is down is not a finding, but the check must not count as
+  // passed.
   ports: ({ examination }) => examination?.peerProbes.every(({ error }) => error === '') === true,
   disk: ({ examination }) => examination !== undefined,
   files: ({ examination }) => examination !== undefined,
@@ -56,7 +60,10 @@ const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
   access: (row) => !isAbsent(row),
 };
 
-/** What is well of every member, or of one of them. What was not looked at is neither well nor ill. */
+/**
+ * Returns the checks that passed on all given members. A check that could not run counts as neither
+ * passed nor failed.
+ */
 export function wellChecks(
   { members, unhealthy }: Looked,
   findings: readonly Finding[],
@@ -98,7 +105,10 @@ export function reportLines(facts: Looked, findings: readonly Finding[], paint: 
 
 const namesOf = (rows: readonly MemberFacts[]) => rows.map(({ member }) => member.name).join(', ');
 
-/** Machines that keep time differ by milliseconds. What it took to ask them is allowed for besides. */
+/**
+ * Maximum tolerated clock skew. Synchronized clocks differ by milliseconds. The measurement error
+ * from the round trip is added to this limit.
+ */
 const CLOCK_MS_MAX = 500;
 
 const LOOKS = [
@@ -116,7 +126,7 @@ const LOOKS = [
 function lookAtMembers({ members, status }: ClusterFacts): Finding[] {
   return members.flatMap((row): Finding[] => {
     const trouble = troubleIn(row, status);
-    // Without a leader there is nobody whom those that answer could follow.
+    // Without a quorum there is no leader to follow, so do not report reachable members for that.
     const isBlameless = row.view !== undefined && !status.hasQuorum;
     if (trouble === undefined || isBlameless) return [];
     const level = follows(row, status) ? 'warning' : 'broken';
@@ -158,7 +168,10 @@ function serviceRemedy({ service, reason, suspect }: ServiceSummary): string {
     : `\`rollcall events\` shows what the suspects have in common; if they are gone for good, \`rollcall deregister ${service} --suspects\``;
 }
 
-/** Of a member that does not answer anybody, its silence says enough. */
+/**
+ * Reports failed connectivity probes between members. Ignores probes of a member that is down,
+ * which is reported separately.
+ */
 function lookAtPorts({ members }: ClusterFacts): Finding[] {
   const answering = new Set(
     members.filter((row) => !isAbsent(row)).map(({ member }) => member.name),
@@ -184,7 +197,7 @@ function lookAtPorts({ members }: ClusterFacts): Finding[] {
   );
 }
 
-/** Against the one in the middle: most are right. */
+/** Compares each member's clock with the median clock, on the assumption that most are correct. */
 function lookAtClocks({ members }: ClusterFacts): Finding[] {
   const clocks = members.flatMap(({ member, clock }) => (clock ? [{ ...clock, member }] : []));
   const middle = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs)[clocks.length >> 1];
@@ -205,7 +218,8 @@ function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
     if (isAbsent(row)) continue;
     const { member } = row;
     const { version, maxSupportedVersion } = row.view ?? member;
-    // Two builds between releases may call themselves the same.
+    // Include the cluster version, because two builds between releases can have the same version
+    // string.
     const build = `${version} (cluster version ${maxSupportedVersion})`;
     builds.set(build, [...(builds.get(build) ?? []), member.name]);
   }
@@ -255,7 +269,7 @@ function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
   });
 }
 
-/** In the order in which they are shown. */
+/** All checks, in display order. */
 const CHECKS = [
   'quorum',
   'members',
@@ -272,45 +286,50 @@ const CHECKS = [
 ] as const;
 type Check = (typeof CHECKS)[number];
 
-/** broken: it hurts now. warning: it will, or may. */
+/** Severity of a finding: `broken` affects the cluster now, `warning` may affect it later. */
 export type Level = 'broken' | 'warning';
 
 export interface Finding {
   readonly check: Check;
   readonly level: Level;
-  /** Name of a member or a service; empty: the cluster. */
+  /** Name of the affected member or service, or empty for the cluster as a whole. */
   readonly who: string;
   readonly what: string;
   readonly hint: string;
 }
 
 export interface MemberFacts extends MemberView {
-  /** Of its machine. */
+  /** Diagnostics of the member's machine, if they could be fetched. */
   readonly examination: MemberDiagnostics | undefined;
-  /** Why there is none; else empty. */
+  /** The reason why the diagnostics are missing, or empty if they are present. */
   readonly unexamined: string;
 }
 
 export interface ClusterFacts {
-  /** Of a member that follows a leader, when there is one. */
+  /** The status reported by one member, preferably one that has a leader. */
   readonly status: MemberStatusView;
   readonly members: readonly MemberFacts[];
-  /** Services with fewer instances than they are to have; undefined: nobody could say. */
+  /** Services with fewer instances than expected, or undefined if no member could report them. */
   readonly unhealthy: readonly ServiceSummary[] | undefined;
-  /** Milliseconds since 1970. */
+  /** Current time in milliseconds since the Unix epoch. */
   readonly now: number;
 }
 
-/** Of files or memory in use: time to act before there is none left. */
+/**
+ * Usage of file descriptors or memory at which to report, leaving time to act before they run out.
+ */
 const FULL_PERCENT = 80;
-/** A disk that takes longer for each write makes every change wait for it. Disks of servers take 1 ms or less. */
+/**
+ * Median disk write latency that counts as slow, because every write waits for the disk. Server
+ * disks take 1 ms or less.
+ */
 const WRITE_SLOW_MS = 10;
-/** Two elections may begin meanwhile. */
+/** Disk write latency that counts as a stall: long enough for two elections to start. */
 const WRITE_STALLED_MS = 450;
 const DISK_LOW_PERCENT = 10;
-/** Most systems allow 1024 unless they are told otherwise, which is too few. */
+/** Minimum recommended file descriptor limit. The common default of 1024 is too low. */
 const FILES_MIN = 10_000;
-/** Heartbeats come every 75 ms. */
+/** Event loop lag that triggers a warning: two heartbeat intervals of 75 ms. */
 const HELD_UP_MS = 150;
 const SWAPPED_BYTES = 16 * 1024 * 1024;
 
@@ -328,7 +347,7 @@ function findOfMachines(members: readonly MemberFacts[]): Finding[] {
   const [reason = ''] = reasons;
   const isRefused = reasons.size === 1 && reason !== '' && answering.length > 1;
   if (isRefused) return [{ ...UNEXAMINED, who: '', what: `no machine was examined: ${reason}` }];
-  // Of one that is absent, that was found already.
+  // Skip unreachable members, which the `members` check has already reported.
   return answering.flatMap(findOfMachine);
 }
 

@@ -1,4 +1,4 @@
-/** Another cluster of Rollcall, followed by one watch over its catalog. */
+/** Mirror source that reads another Rollcall cluster through a single watch on its catalog. */
 import { connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
 import { shownState } from '../../../format/names.js';
@@ -6,7 +6,10 @@ import { madeOnce } from '../../../lib/collections/group-by.js';
 import type { Instance, InstanceSpec } from '../../../model/instance.js';
 import { type ReadList, RollNodes, type Source } from './source.js';
 
-/** A change of leaders, or a busy machine, is no news. */
+/**
+ * How long the watch may stay stale before the source counts as unreachable. This tolerates a
+ * leader election or a busy machine.
+ */
 const STALE_MS_MAX = 5_000;
 
 /** Copies a suspect as DOWN. A registration has no suspect flag, so UP would mean healthy. */
@@ -17,7 +20,7 @@ const toCopy = madeOnce(
 
 export class ClusterSource implements Source {
   readonly name: string;
-  /** Its servers had theirs already. */
+  /** No grace period: the source cluster has already applied its own. */
   readonly graceMs = 0;
   readonly #endpoints: readonly string[];
 
@@ -28,7 +31,7 @@ export class ClusterSource implements Source {
 
   async *follow(signal: AbortSignal): AsyncGenerator<ReadList> {
     await using client = connect(this.#endpoints, { label: 'rollcall mirror' });
-    // Linearizable: a member that has lost the others would show what it remembers.
+    // Start with a linearizable read, because a partitioned member would serve stale state.
     await client.get(SERVICES_ROOT, { signal });
     const nodes = new RollNodes();
     const read = () => ({ instances: [...nodes.instances.values()].map(toCopy), unusable: [] });
@@ -39,7 +42,8 @@ export class ClusterSource implements Source {
       for await (const event of watch) {
         clearTimeout(doubt);
         if (event.type === 'stale') doubt = setTimeout(() => void watch.close(), STALE_MS_MAX);
-        // What is shown after a gap may be that of a cluster whose servers are about to come back.
+        // Restart after a resync. The new snapshot may lack servers that are about to re-register,
+        // and a restart gives them the longer grace period.
         if (event.type === 'snapshot' && isKnown) return;
         isKnown ||= event.type === 'snapshot';
         if (nodes.take(event)) yield read;

@@ -1,4 +1,7 @@
-/** `rollcall mirror`: the live instances of another registry on this roll, for as long as servers move from there. */
+/**
+ * `rollcall mirror`: continuously copies the live instances of another registry into this catalog,
+ * for use during a migration.
+ */
 import { InvalidArgumentError } from 'commander';
 import { hostOf, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
 import { ROOT } from '../../../model/path.js';
@@ -25,7 +28,7 @@ and port replaces its copy. Copies are never mirrored again, so two clusters can
 A second process with the same source and --as waits, and takes over when the first has ended. The instances stay for 2m
 without any of them.`;
 
-/** Loads what reads such a registry when it is wanted. */
+/** Creates a source, loading the module for its registry type on demand. */
 type OpenSource = () => Promise<Source>;
 
 export function addMirror(program: Command): void {
@@ -41,7 +44,8 @@ export function addMirror(program: Command): void {
       const { runMirror } = await import('./mirror.js');
       const source = await open();
       await withClient(command, async (client) => {
-        // A client that closes takes its instances with it; these are for the next mirror.
+        // Exit without closing the client: closing would deregister the copies, which the next
+        // mirror should take over.
         process.exit(await runMirror(client, source, flags.as));
       });
     })
@@ -74,7 +78,7 @@ function parseSource(text: string): OpenSource {
       throw new InvalidArgumentError('Expected kubernetes://HOST:PORT/NAMESPACE.');
     return async () => {
       const { ACCOUNT_FOLDER, KubernetesSource } = await import('./kubernetes-source.js');
-      // There `kubectl proxy` listens, which shows the API server who asks.
+      // A loopback address means `kubectl proxy`, which authenticates to the API server itself.
       const isProxy = isLoopback(hostOf(endpoint));
       return new KubernetesSource(endpoint, namespace, isProxy ? undefined : ACCOUNT_FOLDER);
     };

@@ -1,6 +1,6 @@
 /**
- * Services in a living Consul. Two questions wait there for a change, one of services and one of checks; after it everything is read
- * anew, and what did not change is kept.
+ * Mirror source that reads a running Consul. Two blocking queries wait for changes, one to services
+ * and one to checks. After a change all instances are read again, and unchanged specs are reused.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { wholeSpec } from '../../../catalog/spec.js';
@@ -14,17 +14,17 @@ import { type Own, rollId, rollTags, weightFrom } from '../../../protocols/consu
 import { beginningOf, inPages, type ReadList, type Source } from './source.js';
 
 const SERVICES = '/v1/catalog/services';
-/** It wakes when somebody becomes critical, and when he no longer is. */
+/** A blocking query on this path returns when any check enters or leaves the critical state. */
 const CHECKS = '/v1/health/state/critical';
-/** Its servers register themselves. */
+/** The service under which Consul's own servers register. It is not mirrored. */
 const ITSELF = 'consul';
-/** For an answer that does not wait for a change. */
+/** Timeout of a non-blocking request. */
 const ANSWER_MS = 20_000;
-/** How long an answer waits for a change, and then a bit. */
+/** Wait time of a blocking query. The client-side timeout below is somewhat longer. */
 const WAIT = '60s';
 const WAIT_MS_MAX = 80_000;
 
-/** An instance as `/v1/health/service/NAME` shows it. */
+/** An instance as returned by `/v1/health/service/NAME`. */
 export interface Entry {
   readonly Node: { readonly Node: string; readonly Address: string };
   readonly Service: {
@@ -41,14 +41,17 @@ export interface Entry {
 
 export class ConsulSource implements Source {
   readonly name: string;
-  /** Whoever falls silent is critical there for minutes before he is gone. */
+  /**
+   * No grace period: Consul marks an unresponsive instance as critical for minutes before it
+   * removes it.
+   */
   readonly graceMs = 0;
   readonly #endpoint: string;
   readonly #headers: Readonly<Record<string, string>>;
-  /** By what Consul says of them, so that the same is the same copy. */
+  /** Specs keyed by their JSON, so that an unchanged instance keeps the same object identity. */
   #known = new Map<string, InstanceSpec>();
 
-  /** `token`: empty where none is needed. */
+  /** `token` is the Consul ACL token, or empty if none is needed. */
   constructor(endpoint: string, token: string) {
     this.name = `consul://${endpoint}`;
     this.#endpoint = endpoint;
@@ -58,7 +61,8 @@ export class ConsulSource implements Source {
   async *follow(signal: AbortSignal): AsyncGenerator<ReadList> {
     while (!signal.aborted) {
       const startedMs = performance.now();
-      // Asked first: whatever changes while the services are read wakes the questions below at once.
+      // Fetch the indexes first, so that any change during the read below makes the blocking
+      // queries return immediately.
       const [services, checks] = [
         await this.#ask(SERVICES, signal),
         await this.#ask(CHECKS, signal),
@@ -89,7 +93,7 @@ export class ConsulSource implements Source {
     return [...found.values()];
   }
 
-  /** Resolves when either has changed. */
+  /** Resolves when the index of the services or of the critical checks changes. */
   async #change(services: number, checks: number, signal: AbortSignal): Promise<void> {
     const enough = new AbortController();
     const either = AbortSignal.any([signal, enough.signal]);
@@ -110,7 +114,10 @@ export class ConsulSource implements Source {
     while ((await this.#ask(question, signal, WAIT_MS_MAX)).index === index);
   }
 
-  /** Without a leader it answers with an error, as it should: what it remembers may be old. */
+  /**
+   * Sends a GET request to Consul. Without a leader Consul returns an error, which is preferable to
+   * possibly stale data.
+   */
   async #ask(path: string, signal: AbortSignal, withinMs = ANSWER_MS) {
     const limit = AbortSignal.any([signal, AbortSignal.timeout(withinMs)]);
     const options = { headers: this.#headers, signal: limit };
@@ -128,12 +135,15 @@ export class ConsulSource implements Source {
   }
 }
 
-/** What `fetch` says itself is "fetch failed". */
+/** Returns the underlying cause of a `fetch` error, whose own message is only "fetch failed". */
 function reasonOf({ message, cause }: TypeError): string {
   return cause instanceof Error ? cause.message : message;
 }
 
-/** Consul's ids are unique on one machine only. */
+/**
+ * Converts a Consul entry to an instance spec. The ID includes the node name, because Consul
+ * service IDs are unique only per node.
+ */
 export function consulInstance({ Node, Service, Checks }: Entry): InstanceSpec {
   const { ID: id, Service: service, Port: port, Weights } = Service;
   const meta = Service.Meta ?? {};

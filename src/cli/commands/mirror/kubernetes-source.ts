@@ -1,6 +1,7 @@
 /**
- * The Services of a Kubernetes, followed by a watch over their EndpointSlices. Every minute the whole list is read anew: so nothing
- * hangs on how long the API server remembers changes, nor on a connection that died without a word.
+ * Mirror source that reads Kubernetes Services through a watch on their EndpointSlices. It relists
+ * every minute, so it depends neither on how long the API server retains changes nor on detecting a
+ * dead connection.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,15 +17,20 @@ import { LINE_BYTES_MAX } from '../../../model/limits.js';
 import { type DirectRequest, fetchDirectly } from '../../direct-fetch.js';
 import { beginningOf, type ReadList, type Source, type SourceList, textsOf } from './source.js';
 
-/** Where each pod has its token, which is renewed, and the certificate of those who sign the API server's. */
+/**
+ * The directory in which each pod finds its service account token (which is rotated) and the API
+ * server's CA certificate.
+ */
 export const ACCOUNT_FOLDER = '/var/run/secrets/kubernetes.io/serviceaccount';
 const ANSWER_MS = 20_000;
 const WATCH_S = 60;
-/** Of slices, which have up to 1000 endpoints each. */
+/** Number of EndpointSlices per list page. Each slice has up to 1000 endpoints. */
 const PAGE_SIZE = 500;
-/** Of an answer that says what is wrong. */
+/** Maximum number of characters to read from an error response. */
 const PROBLEM_CHARACTERS_MAX = 4096;
-/** Between two lists, should the API server end each watch at once. */
+/**
+ * Minimum time between two list requests, in case the API server closes every watch immediately.
+ */
 const LIST_PAUSE_MS = 1_000;
 
 interface SliceList {
@@ -34,13 +40,16 @@ interface SliceList {
 
 export class KubernetesSource implements Source {
   readonly name: string;
-  /** Whenever pods are spread anew among slices, some are in none for up to 13 ms. */
+  /** When Kubernetes redistributes pods among slices, some pods are in no slice for up to 13 ms. */
   readonly graceMs = 1_000;
   readonly #endpoint: string;
   readonly #namespace: string;
   readonly #account: string | undefined;
 
-  /** `namespace`: empty for all. `account`: the folder with what proves who asks; none before a `kubectl proxy`, which does that. */
+  /**
+   * `namespace` is empty for all namespaces. `serviceAccountDir` contains the credentials; it is
+   * undefined when connecting through `kubectl proxy`, which authenticates by itself.
+   */
   constructor(endpoint: string, namespace: string, account: string | undefined) {
     this.name = `kubernetes://${endpoint}/${namespace}`;
     this.#endpoint = endpoint;
@@ -58,7 +67,7 @@ export class KubernetesSource implements Source {
       slices.replace(items);
       yield read;
       for await (const event of this.#watch(version, signal)) {
-        // What came since then is forgotten already.
+        // The API server no longer has the changes since this resource version, so relist.
         if (event.type === 'ERROR') break;
         slices.take(event);
         yield read;
@@ -95,7 +104,8 @@ export class KubernetesSource implements Source {
       for (const line of lines) yield JSON.parse(line) as SliceEvent;
       if (rest.length > LINE_BYTES_MAX) throw new Error('its watch sends a line that does not end');
       free -= text.length;
-      // The next list has it all, and forgets what is gone.
+      // Bound memory use by ending the watch. The next list replaces the whole cache and drops
+      // deleted slices.
       if (free <= 0) return;
     }
   }
@@ -133,14 +143,20 @@ async function proofIn(account: string): Promise<Pick<DirectRequest, 'headers' |
   }
 }
 
-/** What is wrong with an API server that breaks off, the next question shows. */
+/**
+ * Yields the response body and ends quietly on a stream error. If the API server has a problem, the
+ * next request reports it.
+ */
 async function* untilBroken(response: Response): AsyncGenerator<string> {
   try {
     yield* textsOf(response);
   } catch {}
 }
 
-/** Kubernetes explains itself in JSON; whoever stands in between does not. */
+/**
+ * Returns the message of a Kubernetes JSON error, or the raw body if a proxy responded with plain
+ * text.
+ */
 function messageIn(body: string): string {
   try {
     return (JSON.parse(body) as { message: string }).message;
@@ -149,7 +165,7 @@ function messageIn(body: string): string {
   }
 }
 
-/** As `discovery.k8s.io/v1` has it. What may be missing there may be `null`, too. */
+/** An EndpointSlice as defined by `discovery.k8s.io/v1`. Optional fields may also be `null`. */
 export interface Slice {
   readonly metadata: {
     readonly name: string;
@@ -189,7 +205,7 @@ interface SliceEvent {
   readonly object: Slice;
 }
 
-/** A slice as it is on the roll. */
+/** An EndpointSlice converted to catalog instances. */
 interface ReadSlice {
   readonly version: string;
   readonly service: string;
@@ -199,18 +215,24 @@ interface ReadSlice {
 }
 
 const SERVICE_LABEL = 'kubernetes.io/service-name';
-/** Its API servers. */
+/** The Service of the Kubernetes API servers. It is not mirrored. */
 const ITSELF = 'default/kubernetes';
-/** Which port of several is the one to call, unless the Service says less. */
+/**
+ * Port name prefixes in order of preference, used to choose the primary port of a Service that has
+ * several.
+ */
 const PROTOCOLS = ['http', 'https', 'grpc', 'grpcs'];
 
-/** Who is behind the Services. One pod may stand in several slices, in two at once, or for milliseconds in none. */
+/**
+ * Cache of the EndpointSlices, from which the instance list is derived. A pod may move between
+ * slices, be in two at once, or be in none for a few milliseconds.
+ */
 export class Slices {
   readonly #isWhole: boolean;
-  /** By namespace and name. One that did not change keeps its instances. */
+  /** Parsed slices by namespace and name. An unchanged slice keeps its instance objects. */
   #all = new Map<string, ReadSlice>();
 
-  /** `isWhole`: of all namespaces, so that a service's name needs its own. */
+  /** If `allNamespaces` is true, service names are qualified with their namespace. */
   constructor(isWhole: boolean) {
     this.#isWhole = isWhole;
   }
@@ -235,14 +257,16 @@ export class Slices {
     const withIpv4 = new Set(
       slices.filter(({ addressType }) => addressType === 'IPv4').map(({ service }) => service),
     );
-    // Who has addresses of both families is in a slice for each.
+    // A dual-stack pod is in one slice per address family. Use only the IPv4 slices of such a
+    // service.
     const counted = slices.filter(
       ({ service, addressType }) => addressType !== 'IPv6' || !withIpv4.has(service),
     );
     const places = new Map<string, InstanceSpec>();
     for (const instance of counted.flatMap(({ instances }) => instances)) {
       const place = `${instance.service} ${instance.address} ${instance.port}`;
-      // Slices that disagree are written by different hands: one says more than the other.
+      // Slices from different controllers can disagree about an endpoint. Prefer the one that
+      // reports it as UP.
       if (places.get(place)?.state !== 'UP') places.set(place, instance);
     }
     const problems = new Set(counted.flatMap(({ problem }) => problem ?? []));
@@ -294,7 +318,10 @@ function isTcp(port: Port): port is NumberedPort {
   return (port.protocol ?? 'TCP') === 'TCP' && typeof port.port === 'number';
 }
 
-/** Their order differs between slices of one service. */
+/**
+ * Orders ports by protocol preference, then by name, because their order differs between slices of
+ * the same Service.
+ */
 function byUse(a: Port, b: Port): number {
   const [first, second] = [a.name ?? '', b.name ?? ''];
   return rankOf(first) - rankOf(second) || (first < second ? -1 : 1);
@@ -305,33 +332,39 @@ function rankOf(name: string): number {
   return rank < 0 ? PROTOCOLS.length : rank;
 }
 
-/** Many call their ports "http-api" and "grpc-orders". */
+/**
+ * Returns the part of a port name before the first dash. Names such as "http-api" and "grpc-orders"
+ * are common.
+ */
 function firstWordOf(name: string): string {
   return name.split('-')[0]!;
 }
 
 function protocolOf({ name, appProtocol }: Port): string | undefined {
   const said = appProtocol?.replace('kubernetes.io/', '').toLowerCase();
-  // HTTP/2 without TLS.
+  // h2c is HTTP/2 without TLS.
   if (said === 'h2c') return 'http';
   const beginning = firstWordOf(name ?? '');
   return said || (PROTOCOLS.includes(beginning) ? beginning : undefined);
 }
 
-/** Labels with a slash are those of tools. */
+/** Converts labels to tags, omitting labels with a prefix (a slash), which belong to tools. */
 function tagsFrom(labels: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(labels).filter(([name]) => !name.includes('/')));
 }
 
-/** A pod of a StatefulSet that is started again keeps its name, and is another one. */
+/**
+ * Builds the instance ID from the pod name and UID, because a recreated StatefulSet pod keeps its
+ * name but is a new instance.
+ */
 function idOf({ targetRef }: Endpoint, address: string): string {
   const { name, uid } = targetRef ?? {};
   return name && uid ? `${name}-${uid.slice(0, 8)}` : address;
 }
 
 /**
- * "Ready" is not always the truth: a Service may want to publish those that are not. Who does not say "serving" is one that somebody
- * has written by hand.
+ * Derives the instance state, preferring `serving` over `ready`: with publishNotReadyAddresses,
+ * `ready` is true even for unready pods. Only hand-written slices lack `serving`.
  */
 function stateFrom({ ready, serving, terminating }: Conditions): InstanceState {
   if (terminating) return 'DRAINING';

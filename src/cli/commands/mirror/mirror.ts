@@ -1,7 +1,7 @@
 /**
- * Keeps the roll in step with another registry while this process is the one to do so. Three loops share a bell: what the
- * registry says, what stands on the roll, and the rounds that bring the second in line with the first. Invariant: a
- * registry that cannot be asked changes nothing.
+ * Reconciles the catalog with another registry while this process is the active mirror. Three loops
+ * share one notifier: a watch on the source, a watch on the local catalog, and the reconciler that
+ * updates the catalog to match the source. Invariant: an unreachable source never causes changes.
  */
 
 import { setTimeout as pass } from 'node:timers/promises';
@@ -31,21 +31,27 @@ import { note, printable, printFailure, printLine } from '../../output.js';
 import { Copier, fieldsOf, type Plan, type PlannedClaim, planFor } from './plan.js';
 import { inPages, type ReadList, RollNodes, type Source } from './source.js';
 
-/** Changes that come together are done together. */
+/** Delay before reconciling, so that a burst of changes is handled in one pass. */
 const GATHER_MS = 20;
 const RETRY_MS = 1_000;
-/** Between attempts to follow a registry, which double up to here: soon enough for whoever waits until it is back. */
+/**
+ * Upper bound of the exponential backoff between attempts to watch the source, so that its recovery
+ * is noticed promptly.
+ */
 const RETRY_MS_MAX = 10_000;
-/** Who was followed for so long is not in trouble any more: some answer a question, and fail at the next. */
+/**
+ * How long a watch must last before the source counts as recovered. A flapping source may serve one
+ * request and fail the next.
+ */
 const STEADY_MS = 5_000;
-/** With nothing to do, for what was refused. */
+/** Reconcile interval when nothing changes, so that rejected registrations are retried. */
 const IDLE_MS = 60_000;
 
 interface Heard {
   readonly read: ReadList;
-  /** Since the registry was out of reach. */
+  /** Whether this is the first update since the source was connected or reconnected. */
   readonly isFirst: boolean;
-  /** Ends the attempt that has heard it. */
+  /** Aborts the watch attempt that delivered this update. */
   readonly giveUp: () => void;
 }
 
@@ -59,7 +65,7 @@ export class Mirror {
   readonly #bell = new Bell();
   #roll: RollNodes | undefined;
   #heard: Heard | undefined;
-  /** Of the latest list. */
+  /** Errors for the entries of the latest source list that could not be copied. */
   #unusable: readonly string[] = [];
 
   constructor(client: Client, source: Source, tag: string) {
@@ -71,19 +77,19 @@ export class Mirror {
     this.#report = new Report(source.name, tag);
   }
 
-  /** Copies on the roll, as far as is known. */
+  /** Number of copies that this process has registered, as far as it knows. */
   get size(): number {
     return this.#own.specs().size;
   }
 
-  /** Until `signal` aborts. The copies stay. */
+  /** Mirrors until `signal` aborts. The copies stay registered afterwards. */
   async run(signal: AbortSignal): Promise<void> {
     const over = new AbortController();
     const limit = AbortSignal.any([signal, over.signal]);
     limit.addEventListener('abort', () => this.#bell.ring(), { once: true });
     this.#roll = undefined;
     this.#heard = undefined;
-    // Whoever waits for an answer from there is not waited for.
+    // Not awaited, so that shutdown does not block on a pending request to the source.
     void this.#followSource(limit);
     const loops = [this.#followRoll(limit), this.#keep(limit)];
     const ends = await Promise.allSettled(loops.map((loop) => loop.finally(() => over.abort())));
@@ -112,7 +118,8 @@ export class Mirror {
             this.#report.reached();
             failures = 0;
           }, STEADY_MS);
-          // What nobody has looked at yet is still the first.
+          // If an unprocessed first update is overwritten, its replacement still counts as the
+          // first.
           isFirst ||= this.#heard?.isFirst === true;
           this.#heard = { read, isFirst, giveUp };
           isFirst = false;
@@ -139,7 +146,10 @@ export class Mirror {
     }
   }
 
-  /** Answers how long nothing is to be done, unless something happens. */
+  /**
+   * Runs one reconciliation pass. Returns the delay until the next pass, unless an event triggers
+   * it earlier.
+   */
   async #round(expected: Expected): Promise<number> {
     const nowMs = performance.now();
     const isHeard = this.#hear(expected, nowMs);
@@ -154,7 +164,10 @@ export class Mirror {
     return done.isPartial ? RETRY_MS : Math.min(nextMs, IDLE_MS);
   }
 
-  /** Answers whether the registry has said something new. What cannot be read changes nothing. */
+  /**
+   * Applies the pending source update to the desired state, and returns whether it did. An
+   * unreadable list changes nothing.
+   */
   #hear(expected: Expected, nowMs: number): boolean {
     const heard = this.#heard;
     this.#heard = undefined;
@@ -171,7 +184,10 @@ export class Mirror {
     }
   }
 
-  /** What a mirror that ran before has left, and our own, which may be about to come back to the roll. */
+  /**
+   * Returns the copies left by a previous mirror, plus this process's own, which may be about to
+   * re-register.
+   */
   #standing(): ReadonlyMap<string, InstanceSpec> {
     const all = [...(this.#roll?.instances ?? [])];
     const left = all.filter(([, { tags }]) => tags[MIRRORED_FROM] === this.#tag);
@@ -179,26 +195,32 @@ export class Mirror {
   }
 }
 
-/** Only the first are named; the others appear once these are corrected. */
+/** Maximum number of errors printed individually. The rest are only counted. */
 const NAMED_MAX = 20;
 
 interface Round {
-  /** Copies on the roll. */
+  /** Number of registered copies. */
   readonly size: number;
-  /** Servers that have registered themselves meanwhile. */
+  /** Number of source instances that now register themselves directly. */
   readonly moved: number;
-  /** The registry has lost them, and they are still believed. */
+  /**
+   * Number of instances missing from the source that are retained because the loss may be a source
+   * failure.
+   */
   readonly doubted: number;
-  /** The registry has said something new. */
+  /** Whether this pass processed a new update from the source. */
   readonly isHeard: boolean;
 }
 
-/** What a mirror says: changes of the roll on standard output, trouble on standard error, each once. */
+/**
+ * Prints the mirror's progress: catalog changes to standard output and problems to standard error,
+ * each only once.
+ */
 class Report {
   readonly #name: string;
   readonly #tag: string;
   #isLost = false;
-  /** Nothing was said yet of what the registry has. */
+  /** True until the first summary of the source's instances has been printed. */
   #isNew = true;
   #doubted = 0;
   #leftOut: ReadonlySet<string> = new Set();
@@ -223,7 +245,7 @@ class Report {
     );
   }
 
-  /** All that could not be taken along: each is named when it is new. */
+  /** Takes the errors of all instances that cannot be copied, and prints those that are new. */
   leaveOut(problems: readonly string[]): void {
     nameAll(
       'left out',
@@ -261,12 +283,13 @@ function nameAll(what: string, problems: readonly string[]): void {
   if (more > 0) note(`rollcall: ${what}: ${more} more`);
 }
 
-/** Here the processes of each tag stand in line. */
+/** Parent node of the leader elections among mirror processes, one election per tag. */
 const MIRRORS = '/mirrors';
 
 /**
- * One process at a time mirrors under a tag; the others wait to take its place. Until a signal; answers the exit code.
- * The client is left open, also after a failure: its end would take the copies off the roll.
+ * Runs the mirror until a termination signal and returns the exit code. One process per tag is
+ * elected; the others stand by. The client stays open even after a failure, because closing it
+ * would deregister the copies.
  */
 export async function runMirror(client: Client, source: Source, tag: string): Promise<number> {
   await client.ready();
@@ -300,7 +323,10 @@ function sayFailure(error: unknown): number {
   return exitCode;
 }
 
-/** Two registries under one tag would push each other's instances off the roll. */
+/**
+ * Throws if another process mirrors a different source under this tag, because the two would
+ * deregister each other's copies.
+ */
 async function checkOthers(election: Election, { name }: Source, tag: string): Promise<void> {
   const leader = await election.leader();
   if (leader === undefined) return;
@@ -310,30 +336,32 @@ async function checkOthers(election: Election, { name }: Source, tag: string): P
   note(`rollcall: another process mirrors ${other} as ${tag}: waiting to take its place`);
 }
 
-/**
- * Who of another registry is to be on the roll: pure but for its memory. Who is missing there has a moment to come back,
- * as servers do that write themselves anew after a reconnect; when it is more likely the registry's trouble than theirs,
- * a longer one. Before the registry has said anything, those are expected who are on the roll already.
- */
+/** Instance specs by catalog path. */
 type Specs = ReadonlyMap<string, InstanceSpec>;
 
 interface Missing {
-  /** When it is believed. */
+  /** When the instance is removed if it has not reappeared. */
   readonly atMs: number;
   readonly isDoubted: boolean;
 }
 
 interface Hearing {
   readonly nowMs: number;
-  /** The registry was out of reach before. */
+  /** Whether this is the first list since the source was connected or reconnected. */
   readonly isFirst: boolean;
-  /** For whoever is missing to come back. */
+  /** How long a missing instance has to reappear before it is removed. */
   readonly graceMs: number;
 }
 
+/**
+ * The desired state of the mirror: the source instances that should be registered. It performs no
+ * I/O. A missing instance gets a short grace period, because servers re-register after a reconnect,
+ * and a longer one if the loss is more likely a failure of the source. Until the first source
+ * update, the existing copies are the desired state.
+ */
 export class Expected {
   #specs: Map<string, InstanceSpec>;
-  /** Still expected, and not named any more. */
+  /** Instances that the source no longer lists but that are still within their grace period. */
   readonly #missing = new Map<string, Missing>();
 
   constructor(standing: Specs) {
@@ -344,7 +372,10 @@ export class Expected {
     return this.#specs;
   }
 
-  /** So many at once that it may be the registry's trouble. */
+  /**
+   * Number of missing instances that have the longer grace period, because their loss may be a
+   * failure of the source.
+   */
   get doubted(): number {
     return [...this.#missing.values()].filter(({ isDoubted }) => isDoubted).length;
   }
@@ -363,7 +394,10 @@ export class Expected {
     this.settle(nowMs);
   }
 
-  /** Lets those go who were missing for long enough. Answers how long nobody else will be. */
+  /**
+   * Removes the instances whose grace period has expired. Returns the time until the next one
+   * expires.
+   */
   settle(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [path, { atMs }] of this.#missing) {
@@ -376,9 +410,12 @@ export class Expected {
   }
 }
 
-/** For what was refused: a quota, an access list or an operator may have changed. */
+/**
+ * Delay before retrying a rejected registration. By then a quota, ACL or operator override may have
+ * changed.
+ */
 const REFUSED_AGAIN_MS = 60_000;
-/** Another mirror was faster. */
+/** Error codes that mean another mirror already removed or took over the copy. */
 const GONE: ReadonlySet<string> = new Set(['NO_NODE', 'REPLACED']);
 
 interface Copy {
@@ -390,27 +427,33 @@ interface Done {
   joined: number;
   changed: number;
   left: number;
-  /** Refused, each with the reason. */
+  /** One message per rejected operation, with the reason. */
   readonly refused: string[];
-  /** The cluster did not answer in time: worth another try soon. */
+  /**
+   * Whether an operation failed with a transient error, so that the pass should be retried soon.
+   */
   isPartial: boolean;
 }
 
 /**
- * The copies that this process keeps on the roll, all in one session. It ends long after the process: who comes next
- * takes them over in their places. What others decide of a copy stands: an operator's word, another mirror's claim.
+ * The registrations of this process's copies, all in one session. The session outlives the process,
+ * so that the next mirror can take them over in place. External decisions about a copy are
+ * respected, such as an operator's removal or another mirror's takeover.
  */
 class OwnCopies {
   readonly #client: Client;
   readonly #all = new Map<string, Copy>();
-  /** When each that was refused may be tried again. */
+  /** For each rejected path, the earliest time at which to retry. */
   readonly #refused = new Map<string, number>();
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  /** As they were said last; without those that another mirror has taken. */
+  /**
+   * Returns the last submitted spec of each copy, dropping copies that failed or that another
+   * mirror took over.
+   */
   specs(): ReadonlyMap<string, InstanceSpec> {
     for (const [path, { registration }] of this.#all)
       if (registration.state === 'REPLACED' || registration.state === 'FAILED')

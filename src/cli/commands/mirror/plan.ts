@@ -1,4 +1,7 @@
-/** What is to be done on the roll so that it shows whom another registry names. Pure. */
+/**
+ * Computes the catalog changes that make the mirrored copies match the source registry. Performs no
+ * I/O.
+ */
 
 import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
 import { specProblem } from '../../../catalog/spec.js';
@@ -10,29 +13,32 @@ import type { SourceList } from './source.js';
 
 export interface RollFacts {
   readonly tag: string;
-  /** All instances of the cluster, by path; it may be a moment old. */
+  /** All instances of the cluster, by path. May be slightly stale. */
   readonly roll: ReadonlyMap<string, Instance>;
-  /** What this process keeps registered, as it said it last. */
+  /** The copies that this process has registered, as last submitted. */
   readonly own: ReadonlyMap<string, InstanceSpec>;
 }
 
 export interface PlannedClaim {
   readonly spec: InstanceSpec;
-  /** A mirror that ran before has left it on the roll. */
+  /** Whether to take over a registration that a previous mirror left behind. */
   readonly takeover: boolean;
 }
 
 export interface Plan {
-  /** To be registered, by path. */
+  /** Copies to register, by path. */
   readonly claims: ReadonlyMap<string, PlannedClaim>;
   readonly changes: ReadonlyMap<string, InstanceSpec>;
-  /** Of our own. */
+  /** Paths of this process's copies to deregister. */
   readonly leaves: readonly string[];
-  /** Of a mirror that ran before. */
+  /** Copies left by a previous mirror that must be removed. */
   readonly removals: readonly Instance[];
-  /** On the roll by themselves, at the same address and port. */
+  /**
+   * Number of source instances that are skipped because they are already registered at the same
+   * address and port.
+   */
   readonly moved: number;
-  /** Paths that belong to somebody else. */
+  /** Paths that cannot be claimed because another instance uses them. */
   readonly taken: readonly string[];
 }
 
@@ -63,7 +69,10 @@ export function planFor(
   };
 }
 
-/** A server that registers itself is right about itself. Of two mirrors that know the same server one has to yield. */
+/**
+ * Returns the addresses that must not be mirrored. A self-registered server takes precedence over
+ * its copy, and of two mirrors that see the same server, the one whose tag sorts first wins.
+ */
 function placesOfOthers(roll: ReadonlyMap<string, Instance>, tag: string): ReadonlySet<string> {
   const places = new Set<string>();
   for (const instance of roll.values()) {
@@ -73,7 +82,7 @@ function placesOfOthers(roll: ReadonlyMap<string, Instance>, tag: string): Reado
   return places;
 }
 
-/** Each of thousands is compared in every round. */
+/** Cache of serialized specs, because every reconciliation pass compares thousands of them. */
 const texts = new WeakMap<InstanceSpec, string>();
 
 function textOf(spec: InstanceSpec): string {
@@ -92,7 +101,10 @@ interface Copy {
   readonly problem: string | undefined;
 }
 
-/** Sources keep the instances that did not change: of thousands only the changed ones are copied anew. */
+/**
+ * Converts source instances to tagged copies. Sources reuse the objects of unchanged instances, so
+ * the cache limits the work to those that changed.
+ */
 export class Copier {
   readonly #tag: string;
   readonly #known = new WeakMap<InstanceSpec, Copy>();
@@ -101,16 +113,19 @@ export class Copier {
     this.#tag = tag;
   }
 
-  /** Copies of others are left where they are: two clusters that mirror each other would never forget anybody. */
+  /**
+   * Converts a source list. Skips instances that are themselves copies; otherwise two clusters that
+   * mirror each other would keep departed instances alive forever.
+   */
   copy({ instances, unusable }: SourceList) {
-    /** By their paths on the roll. */
+    /** The copies, by catalog path. */
     const specs = new Map<string, InstanceSpec>();
     const problems = [...unusable];
     for (const instance of instances) {
       if (instance.tags[MIRRORED_FROM] !== undefined) continue;
       const { path, spec, problem } = this.#copy(instance);
       if (problem !== undefined) problems.push(`${instance.service}/${instance.id}: ${problem}`);
-      // A server that was started again may be there twice for a while.
+      // A restarted server may be listed twice for a while. Keep the newer registration.
       else if ((specs.get(path)?.registeredAt ?? 0) <= spec.registeredAt) specs.set(path, spec);
     }
     return { specs, unusable: problems };
@@ -128,7 +143,10 @@ export class Copier {
   }
 }
 
-/** Whatever a registry answers may stand there. */
+/**
+ * Throws unless all text fields are strings. The source's response is untrusted and may contain any
+ * JSON value.
+ */
 function requireTexts({ service, id, tags, ...rest }: InstanceSpec): void {
   const { address, protocol, basePath, zone } = rest;
   for (const value of [service, id, address, protocol, basePath, zone, ...Object.values(tags)])
@@ -136,13 +154,19 @@ function requireTexts({ service, id, tags, ...rest }: InstanceSpec): void {
       throw new Error(`${service}/${id} has ${JSON.stringify(value)} where a text belongs`);
 }
 
-/** Its id begins with the tag, so that it never takes the place of a server that registers itself. */
+/**
+ * Returns the copy of an instance. Its ID is prefixed with the tag, so that it never collides with
+ * a server that registers itself.
+ */
 function copyOf(instance: InstanceSpec, tag: string): InstanceSpec {
   const tags = { ...instance.tags, [MIRRORED_FROM]: tag };
   return { ...instance, id: `${tag}-${instance.id}`, tags };
 }
 
-/** What a server says of itself, without what tells it from others. */
+/**
+ * Returns the registration fields of a spec, without the service name and ID that identify the
+ * instance.
+ */
 export function fieldsOf(spec: InstanceSpec): InstanceFields {
   return { port: spec.port, ...statedOf(spec) };
 }

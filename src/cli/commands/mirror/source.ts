@@ -1,4 +1,7 @@
-/** Another registry whose live instances are copied onto the roll. Whatever differs between registries stands behind it. */
+/**
+ * The interface to a registry whose live instances are mirrored, and helpers shared by its
+ * implementations. It hides all differences between registries.
+ */
 
 import type { WatchEvent } from '../../../client/index.js';
 import { decodeInstance, SERVICES_ROOT } from '../../../codec/instance.js';
@@ -9,26 +12,33 @@ import { parentPath } from '../../../model/path.js';
 /** All instances of the registry. */
 export interface SourceList {
   readonly instances: readonly InstanceSpec[];
-  /** Of what could not be read: where it stands, and what is wrong with it. */
+  /** One message per entry that could not be read, with its location and the reason. */
   readonly unusable: readonly string[];
 }
 
-/** As it is when it is asked: what nobody asks for costs nothing. */
+/**
+ * Returns the source's current list. It is built lazily, so updates that are never read cost
+ * nothing.
+ */
 export type ReadList = () => SourceList;
 
 export interface Source {
-  /** Where it is, for people: without passwords. */
+  /** URL of the registry for display, without credentials. */
   readonly name: string;
-  /** An instance that is missing for a shorter time has not left. */
+  /** How long an instance may be missing from the list before it counts as departed. */
   readonly graceMs: number;
   /**
-   * Answers once the whole list is known, and after each change. Throws when the registry is out of reach or cannot be
-   * sure, and returns when it has lost track: it is then called again. An empty list means that nobody is there.
+   * Yields once the complete list is known, and after every change. Throws if the registry is
+   * unreachable or its data may be stale, and returns if it has missed changes; in both cases the
+   * mirror calls it again. An empty list means that there are no instances.
    */
   follow(signal: AbortSignal): AsyncIterable<ReadList>;
 }
 
-/** Many requests, so many of them at a time as the other side takes. */
+/**
+ * Runs `action` for all items in sequential batches of at most `batchSize`, to limit concurrent
+ * requests.
+ */
 export async function inPages<T>(
   items: Iterable<T>,
   sizeMax: number,
@@ -43,7 +53,10 @@ export function textsOf({ body }: Response): AsyncIterable<string> {
   return body!.pipeThrough(new TextDecoderStream());
 }
 
-/** Not much more than so many characters: the last part is whole. */
+/**
+ * Reads the response body until it ends or reaches `charactersMax`. The result may exceed the limit
+ * by part of the last chunk.
+ */
 export async function beginningOf(response: Response, charactersMax: number): Promise<string> {
   let text = '';
   for await (const part of textsOf(response)) {
@@ -53,12 +66,15 @@ export async function beginningOf(response: Response, charactersMax: number): Pr
   return text;
 }
 
-/** All instances of a cluster, kept by a watch over its catalog: pure but for that memory. */
+/**
+ * In-memory copy of all instances of a cluster, updated from the events of a catalog watch.
+ * Performs no I/O.
+ */
 export class RollNodes {
-  /** By path. */
+  /** The instances, by catalog path. */
   readonly instances = new Map<string, Instance>();
 
-  /** True when it may have changed the instances. */
+  /** Applies a watch event. Returns true if the instances may have changed. */
   take(event: WatchEvent): boolean {
     if (event.type === 'snapshot') {
       this.instances.clear();

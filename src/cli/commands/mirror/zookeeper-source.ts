@@ -1,7 +1,8 @@
 /**
- * Services in a live ZooKeeper, in Curator's layout or in Dubbo's. Each node is read with a watch and read again when
- * that has fired, so one change costs one answer; a new connection reads everything anew. Only watches of one use are
- * asked for: ZooKeeper before 3.6 knows no others.
+ * Mirror source that reads a running ZooKeeper in Curator's or Dubbo's layout. Each node is read
+ * with a watch and re-read when the watch fires, so one change costs one request; a new connection
+ * reads everything again. It uses only one-shot watches, because ZooKeeper before 3.6 has no
+ * persistent ones.
  */
 
 import { wholeSpec } from '../../../catalog/spec.js';
@@ -20,7 +21,10 @@ import { inPages, type ReadList, type Source, type SourceList } from './source.j
 
 export class ZooKeeperSource implements Source {
   readonly name: string;
-  /** After each reconnect Curator's servers delete their nodes and create them again. */
+  /**
+   * A grace period is needed because Curator clients delete and recreate their nodes after every
+   * reconnect.
+   */
   readonly graceMs = SESSION_GRACE_MS_DEFAULT;
   readonly #place: ZooKeeperPlace;
 
@@ -49,7 +53,10 @@ export class ZooKeeperSource implements Source {
   }
 }
 
-/** What stands below a service, by name; undefined: no instance could be read from it. */
+/**
+ * The instances of a service by node name. The value is undefined if the node could not be parsed
+ * as an instance.
+ */
 type Found = Map<string, InstanceSpec | undefined>;
 
 interface Service {
@@ -67,7 +74,10 @@ class ServiceNodes {
     this.#top = top;
   }
 
-  /** Beside Dubbo's services stand descriptions that are none. */
+  /**
+   * Returns all instances. If any service has Dubbo's layout, the other nodes are ignored, because
+   * Dubbo stores metadata next to its services.
+   */
   list(): SourceList {
     const all = [...this.#services];
     const dubbo = all.filter(([, { isDubbo }]) => isDubbo);
@@ -81,7 +91,7 @@ class ServiceNodes {
     return { instances, unusable };
   }
 
-  /** With what is found to stand below them. */
+  /** Reads the given paths and any new descendants that are discovered below them. */
   async readAll(paths: Iterable<string>): Promise<void> {
     for (let next = [...paths]; next.length > 0; ) {
       const found: string[] = [];
@@ -92,7 +102,7 @@ class ServiceNodes {
     }
   }
 
-  /** One question. Answers the paths to read next. */
+  /** Reads one node with a single request. Returns the paths to read next. */
   async #read(path: string): Promise<readonly string[]> {
     if (path === this.#top) return this.#readTop();
     const above = parentPath(path) ?? path;
@@ -105,7 +115,8 @@ class ServiceNodes {
 
   async #readTop(): Promise<readonly string[]> {
     const names = await this.#childrenOf(this.#top);
-    // Whoever removes the top has not ended all servers with it.
+    // A missing root node is an error, not an empty list: deleting it does not mean that all
+    // servers have stopped.
     if (names === undefined) throw new Error(`it has no node ${this.#top}: check the path`);
     const there = new Set(names);
     for (const service of this.#services.keys())
@@ -154,7 +165,10 @@ class ServiceNodes {
     return reader && Array.from({ length: Math.max(0, reader.count()) }, () => reader.text());
   }
 
-  /** And to be told when it changes. undefined: there is no such node, and its parent tells when there is. */
+  /**
+   * Sends a read request that also sets a watch. Returns undefined if the node does not exist; the
+   * parent's watch fires when it is created.
+   */
   async #ask(opcode: number, path: string): Promise<JuteReader | undefined> {
     try {
       return await this.#connection.ask(opcode, (writer) => {
@@ -170,19 +184,31 @@ class ServiceNodes {
   }
 }
 
-/** Below a service of Dubbo's; its servers stand below the first. */
+/**
+ * The child of a Dubbo service node that contains its servers. `DUBBO_NODES` lists all children of
+ * such a node.
+ */
 const DUBBO_PROVIDERS = 'providers';
 const DUBBO_NODES = new Set([DUBBO_PROVIDERS, 'consumers', 'configurators', 'routers']);
-/** Of some twenty: those that tell servers of one service apart. */
+/**
+ * The Dubbo URL parameters that are copied as tags: of about twenty, those that distinguish the
+ * servers of a service.
+ */
 const DUBBO_TAGS = ['application', 'group', 'version', 'dubbo.tag'];
-/** Dubbo 3 keeps whole descriptions of its services beside what is meant for callers. */
+/**
+ * Prefix of the metadata keys in which Dubbo 3 stores full service descriptions. They are not
+ * copied as tags.
+ */
 const DUBBO_METADATA = 'dubbo.';
 
 function isDubbo(children: readonly string[]): boolean {
   return children.some((name) => DUBBO_NODES.has(name));
 }
 
-/** undefined: it holds no instance. */
+/**
+ * Parses the data of a Curator instance node. Returns undefined if it does not describe an
+ * instance.
+ */
 export function curatorInstance(
   service: string,
   id: string,
@@ -199,13 +225,13 @@ export function curatorInstance(
     protocol: protocolOf(metadata['dubbo.endpoints']) ?? spec.protocol,
     zone: spec.zone || (zone ?? ''),
     weight: countOf(weight) ?? spec.weight,
-    // Spring Cloud's word for a server that is taken out while it runs.
+    // Spring Cloud uses OUT_OF_SERVICE for a running server that must not receive traffic.
     state: spec.suspect || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
     tags: { ...Object.fromEntries(tags), ...spec.tags },
   };
 }
 
-/** `name`: the URL of a provider, as a name of a node. */
+/** Parses a Dubbo provider node, whose `name` is the URL-encoded provider URL. */
 export function dubboInstance(service: string, name: string): InstanceSpec | undefined {
   const url = urlOf(name);
   if (url === undefined || url.port === '') return undefined;
@@ -240,7 +266,10 @@ function countOf(text: string | undefined): number | undefined {
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
-/** As in [{"port":20880,"protocol":"dubbo"}]. */
+/**
+ * Returns the first protocol in a `dubbo.endpoints` value such as
+ * [{"port":20880,"protocol":"dubbo"}].
+ */
 function protocolOf(endpoints: string | undefined): string | undefined {
   const list = parseObject(Buffer.from(`{"list":${endpoints ?? '[]'}}`))?.list;
   return Array.isArray(list) ? textOf(objectOf(list[0])?.protocol) : undefined;

@@ -1,6 +1,6 @@
 /**
- * `rollcall register SERVICE`: puts a server on the roll for as long as this command, or the COMMAND it
- * wraps, lives; or for good.
+ * `rollcall register SERVICE`: registers a server for as long as this command, or the COMMAND that
+ * it wraps, is running; or permanently with `--static`.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -103,7 +103,10 @@ export function addRegister(program: Command): void {
     .addHelpText('after', HELP);
 }
 
-/** The most used first: help shows them at first sight. */
+/**
+ * Adds the options that describe the instance. The most common come first, so that they are at the
+ * top of the help.
+ */
 function addInstanceOptions(command: Command): void {
   const check = 'health check: http(s)://…, tcp://…, grpc://…, :8081/health or /health';
   const { tags, address, ...others } = FIELD_OPTIONS;
@@ -146,7 +149,10 @@ async function runRegister(command: Command, request: Request): Promise<void> {
   });
 }
 
-/** `announce`: tells the roll how the server fares. */
+/**
+ * Registers a server that is already running. `reportHealth`, if given, keeps the instance's state
+ * up to date.
+ */
 async function registerRunning(client: Client, wanted: Wanted, announce?: Announce): Promise<void> {
   const { service, target, options } = wanted;
   const registration = await client.register(service, target, options);
@@ -174,8 +180,9 @@ async function announceOf(flags: RegisterFlags, wanted: Wanted): Promise<Announc
 }
 
 /**
- * A registration without a command of its own: kept until a signal comes, or until somebody else ends it. `isStatic`: it stays on the roll
- * when we go.
+ * Keeps a registration without a wrapped command alive until a termination signal arrives or the
+ * instance is deregistered externally. If `isStatic`, the instance stays registered after this
+ * process exits.
  */
 async function hold(
   client: Client,
@@ -186,7 +193,8 @@ async function hold(
   const toStop = isStatic ? 'Ctrl-C stops the health check' : 'Ctrl-C deregisters it';
   const done = new AbortController();
   const stop = onSignals(endingSignals(), () => done.abort());
-  // A script that waits for this line may send its signal at once.
+  // Print only after the signal handlers are installed: a script that waits for this line may send
+  // a signal immediately.
   printLine(`${describeRegistered(registration)}; ${toStop}`);
   registration.signal.addEventListener('abort', () => done.abort(), { once: true });
   void follow(client, registration, done.signal);
@@ -206,15 +214,23 @@ function describeRegistered({ service, id, instance, revision }: Registration): 
   return `registered ${service}/${id} at ${instance.url}, rev ${revision}`;
 }
 
-/** A cluster that refuses the registration at once keeps COMMAND from starting; one that is silent does not. */
+/**
+ * How long to wait for the first registration before starting COMMAND. A prompt rejection prevents
+ * the start; an unresponsive cluster does not.
+ */
 const FIRST_WORD_MS = 1_000;
-/** Nor does it keep COMMAND from its signal for longer. */
+/**
+ * Maximum time that an unresponsive cluster can delay forwarding a termination signal to COMMAND.
+ */
 const DRAIN_MS_MAX = 1_000;
 
 /**
- * COMMAND runs whatever the cluster does: it is registered as soon as there is one that answers. STARTING until its port accepts,
- * UP while it runs (or as its check says), DRAINING before a signal that ends it, off the roll as soon as it ended. Invariant:
- * COMMAND is never left running by an end of ours. Rejects when it was refused a place before it started.
+ * Runs COMMAND regardless of cluster availability, and registers it as soon as the cluster
+ * responds. The instance is STARTING until its port accepts connections, UP while it runs (or as
+ * its health check decides), DRAINING before a termination signal is forwarded, and deregistered
+ * when it exits.
+ * Invariant: COMMAND never outlives this process. Rejects if the cluster rejects the initial
+ * registration.
  */
 async function runRegistered(
   client: Client,
@@ -259,8 +275,10 @@ async function runRegistered(
 }
 
 /**
- * Resolves when the cluster agreed, cannot be reached, or is silent. Rejects when it refused; the answer aborts when that
- * comes late: whether COMMAND may run must not depend on how busy the cluster is. Once it was out of reach, it may.
+ * Starts the registration and resolves once it succeeds, the cluster is unreachable, or the wait
+ * times out. Throws on a prompt rejection. A late rejection aborts the returned signal instead, so
+ * that whether COMMAND may run does not depend on cluster load. If the cluster was unreachable
+ * first, COMMAND keeps running.
  */
 async function firstWord(enrolment: Enrolment): Promise<AbortSignal> {
   const refused = new AbortController();
@@ -270,13 +288,16 @@ async function firstWord(enrolment: Enrolment): Promise<AbortSignal> {
   return refused.signal;
 }
 
-/** Some callers ask again and again: members know how long until all have heard. */
+/**
+ * Marks the instance as DRAINING, then waits as long as the members report that polling callers
+ * need to notice it.
+ */
 async function drain(enrolment: Enrolment): Promise<void> {
   const registration = await within(systemTime, DRAIN_MS_MAX, enrolment.drain());
   if (registration !== undefined) await sleep(registration.drainWaitMs);
 }
 
-/** What happens to the registration in the background, for people. */
+/** Returns a logger that prints the registration's background activity to stderr. */
 function noting(service: string): ClientLogger {
   const tell = (fields: object, message: string): void => {
     const { error } = fields as { readonly error?: Error };
@@ -288,7 +309,7 @@ function noting(service: string): ClientLogger {
 const LOOK_MS = 1_000;
 const FINAL: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
 
-/** Says what becomes of a registration of this client, until `signal` aborts. Never rejects. */
+/** Logs the state changes of a registration until `signal` aborts. Never rejects. */
 async function follow(
   client: Client,
   registration: Registration,
@@ -313,7 +334,10 @@ async function follow(
   }
 }
 
-/** Why it cannot keep its place, each reason once: a token that has ended is no fault of the network. */
+/**
+ * Logs why the registration cannot be renewed, each distinct reason once, so that an expired token
+ * is not mistaken for a network failure.
+ */
 function tellTrouble(client: Client, registration: Registration): Disposable {
   const told = new Set<string>();
   const look = (): void => {
@@ -342,26 +366,31 @@ function describeEnd(registration: Registration): string {
 const LEAVE_MS_MAX = 2_000;
 
 /**
- * Leaving the roll in order, but never waiting for a cluster that does not answer: the session's grace does the rest.
- * Never rejects.
+ * Deregisters gracefully, but with a timeout: if the cluster does not respond, the instance is
+ * removed when the session's grace period expires. Never rejects.
  */
 async function leave(registration: { close(): Promise<void> }): Promise<void> {
   await within(systemTime, LEAVE_MS_MAX, registration.close()).catch(() => {});
 }
 
-/** Tells the roll how the server fares until `signal` aborts. Never rejects. */
+/** Reports the server's health to the catalog until `signal` aborts. Never rejects. */
 type Announce = (registration: Registration, signal: AbortSignal) => Promise<void>;
 
 type Place = Pick<Instance, 'address' | 'port'>;
 
 const LOOPBACK = ['127.0.0.1', '::1'];
 const RETRY_MS = 250;
-/** Most servers listen sooner; of others people may want to know what is waited for. */
+/**
+ * How long to wait for the server to listen before telling the user what is being waited for. Most
+ * servers listen sooner.
+ */
 const LATE_MS = 5_000;
 
 /**
- * The registered address may not be reachable from here (a translated one), so loopback counts too. `isGiven`: whoever
- * registered it has said where it is. `placeOf`: where the server listens, of what callers are told.
+ * Returns a reporter that marks the instance UP once its port accepts connections. Loopback is
+ * probed too, because the registered address may be unreachable from this machine (NAT).
+ * `hasExplicitAddress` says whether the user specified the address. `getListenAddress` maps the
+ * advertised instance to the address on which the server listens.
  */
 function announceUp(isGiven: boolean, placeOf: (told: Instance) => Place): Announce {
   return async (registration, signal) => {
@@ -372,7 +401,7 @@ function announceUp(isGiven: boolean, placeOf: (told: Instance) => Place): Annou
     const first = await untilAccepting(hosts, port, signal);
     over.abort();
     if (first === undefined) return;
-    // It may have begun to listen between two of the questions.
+    // Probe the registered address again: the server may have started listening between two probes.
     const found = first === address || (await accepts(address, port)) ? address : first;
     const moves = found !== address && isLoopback(address) && !isGiven;
     if (!moves && found !== address) sayIfHidden(registration, found);
@@ -404,7 +433,10 @@ async function sayIfLate(
   say(registration, `is still STARTING: nobody accepts on port ${port} (${answers}); ${hint}`);
 }
 
-/** At an address of this machine it would have answered us if it answered anybody else. */
+/**
+ * Warns that the server listens on `listeningHost` but not on its registered address. Only a local
+ * registered address is conclusive: if it refuses this process, it refuses callers too.
+ */
 function sayIfHidden(registration: Registration, found: string): void {
   const { address } = registration.instance;
   if (isLoopback(address)) {
@@ -416,7 +448,7 @@ function sayIfHidden(registration: Registration, found: string): void {
   }
 }
 
-/** False when it is worth another try. */
+/** Applies the patch. Returns false after a retryable error, and true otherwise. */
 async function trySet(registration: Registration, patch: InstancePatch): Promise<boolean> {
   try {
     const { revision, url } = await registration.set(patch);

@@ -1,6 +1,7 @@
 /**
- * What `rollcall register` would do, without doing it: the instance as it would stand on the roll, who has
- * its id now, and what the cluster says to it. The answer is of now; another may be first.
+ * `rollcall register --dry-run`: shows the instance that would be registered, the current holder of
+ * its ID, and whether the cluster would accept it. The result is only a snapshot; another client
+ * may register first.
  */
 
 import type { Client, RegistrationPreview, SessionSummary } from '../../../client/index.js';
@@ -27,17 +28,21 @@ import type { Wanted } from './request.js';
 
 export interface Holder {
   readonly instance: Instance;
-  /** undefined: it is static. */
+  /** The session that owns the instance, or undefined for a static registration. */
   readonly session: Pick<SessionSummary, 'id' | 'label' | 'detached'> | undefined;
 }
 
-/** Ends with a failure when the registration would be refused, or when nobody can tell. `where`: the endpoints that are asked. */
+/**
+ * Prints the preview. Throws if the registration would be rejected or the cluster does not respond.
+ * `endpoints` is used in error messages.
+ */
 export async function dryRun(client: Client, wanted: Wanted, where: string): Promise<void> {
   try {
     await preview(client, wanted);
   } catch (error) {
     const { message, hint, exitCode } = describeFailure(error, where);
-    // What is wrong with the command line has been found before the cluster is asked.
+    // The command line is validated before the cluster is contacted, so at this point the local
+    // checks have passed.
     if (!isRollcallError(error) || !UNHEARD.has(error.code)) throw error;
     const text = `only the local checks were made, which passed; the cluster has not answered: ${message}`;
     throw new Exit(exitCode, text, hint);
@@ -65,7 +70,7 @@ async function preview(client: Client, wanted: Wanted): Promise<void> {
   throw new Exit(refusal.exitCode, `it would be refused: ${so}`, refusal.hint);
 }
 
-/** Which of them named the address, where none had to be chosen. */
+/** Returns the flag that specified the address, for use when it was not auto-detected. */
 export function placeFlag({ options: { advertise } }: Pick<Wanted, 'options'>): string {
   const place = advertise === undefined ? undefined : advertisedPlace(advertise);
   return typeof place === 'object' && place.address !== undefined ? '--advertise' : '--address';
@@ -76,7 +81,10 @@ async function askCluster(client: Client): Promise<Cluster> {
   return { endpoint, members: members.map(({ address }) => address) };
 }
 
-/** As the registration would: whoever has an id of our choice keeps it, and the next is asked for. */
+/**
+ * Previews the candidate IDs in order, like a real registration: if a generated ID is in use, the
+ * next one is tried.
+ */
 async function ask(client: Client, { spec: first, ids }: Target, { options }: Wanted) {
   const { takeover, static: isStatic } = options;
   for (let i = 0; ; i++) {
@@ -87,7 +95,10 @@ async function ask(client: Client, { spec: first, ids }: Target, { options }: Wa
   }
 }
 
-/** Whatever else went wrong says nothing of the registration, or is a mistake of the command line. */
+/**
+ * Returns the error if it is the cluster's rejection of the registration. Rethrows anything else,
+ * which is either unrelated or a usage error.
+ */
 function refusalIn(error: unknown): RollcallError {
   const codes: readonly ErrorCode[] = REFUSAL_CODES;
   const isRefusal = isRollcallError(error) && codes.includes(error.code);
@@ -104,7 +115,10 @@ async function findHolder(client: Client, { service, id }: InstanceSpec) {
   return { instance, session };
 }
 
-/** Who may register need not be allowed to see who else did. */
+/**
+ * Maps DENIED to 'hidden', because a client may be allowed to register without being allowed to
+ * list other instances.
+ */
 function hidden(error: unknown): 'hidden' {
   if (isRollcallError(error, 'DENIED')) return 'hidden';
   throw error;

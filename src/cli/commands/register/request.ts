@@ -1,6 +1,6 @@
 /**
- * What was asked of `rollcall register`, judged as a whole before anything is contacted: which options go
- * together, which port, and what the SDK is to be told.
+ * Validates the arguments of `rollcall register` before the cluster is contacted: checks which
+ * options can be combined, chooses the port, and builds the arguments for the SDK.
  */
 
 import { createServer } from 'node:net';
@@ -38,7 +38,9 @@ export interface RegisterFlags {
   readonly dryRun?: true;
 }
 
-/** What the server says of itself, an option for each field that there is. In the order of help. */
+/**
+ * One command-line option for each self-reported instance field, in the order shown in the help.
+ */
 export const FIELD_OPTIONS: { readonly [Field in keyof StatedFields]: Option } = {
   tags: option('--tag <key=value>', 'a label that callers can filter by, repeatable', parseTag),
   address: option(
@@ -68,12 +70,14 @@ function option<T>(flags: string, about: string, parse: (text: string, earlier: 
 
 export interface Request {
   readonly service: string;
-  /** Empty: the server runs already, and is none of ours. */
+  /**
+   * The command to wrap. Empty if the server is already running and is not managed by this process.
+   */
   readonly commandLine: readonly string[];
   readonly flags: RegisterFlags;
 }
 
-/** What the SDK's `register` takes. */
+/** The arguments of the SDK's `register`. */
 export interface Wanted {
   readonly service: string;
   readonly target: api.InstanceTarget;
@@ -123,7 +127,10 @@ export function wantedBy(request: Request, port: number): Wanted {
   };
 }
 
-/** Where the server itself is: what callers are told may lead through somebody who translates it. */
+/**
+ * Returns the address on which the server itself listens. With --advertise, it can differ from the
+ * registered address because of NAT or a proxy.
+ */
 export function listeningAt(
   instance: api.Instance,
   { target, options }: Wanted,
@@ -133,7 +140,10 @@ export function listeningAt(
   return { address, port, protocol: instance.protocol };
 }
 
-/** Where nothing is known of the server, it is taken to be UP. */
+/**
+ * Returns the state to register with. A server that is neither wrapped nor health-checked is
+ * assumed to be UP.
+ */
 function firstState({ commandLine, flags }: Request): api.InstanceState {
   if (flags.state !== undefined) return flags.state;
   return commandLine.length > 0 || flags.check !== undefined ? 'STARTING' : 'UP';
@@ -141,7 +151,10 @@ function firstState({ commandLine, flags }: Request): api.InstanceState {
 
 const POLL_INTERVAL_MS = 100;
 
-/** Free on every interface now. Nothing keeps it so: COMMAND should bind it soon. */
+/**
+ * Returns a port that is currently free on all interfaces. It is not reserved, so COMMAND should
+ * bind it soon.
+ */
 export function findFreePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();
@@ -154,7 +167,10 @@ export function findFreePort(): Promise<number> {
   });
 }
 
-/** Resolves with the first of the hosts that accepts on the port, as soon as one does; undefined when `signal` aborts first. */
+/**
+ * Polls until one of the hosts accepts connections on the port, and returns that host. Returns
+ * undefined if `signal` aborts first.
+ */
 export async function untilAccepting(
   hosts: readonly string[],
   port: number,

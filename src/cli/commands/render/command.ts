@@ -1,4 +1,7 @@
-/** `rollcall render TEMPLATE:OUT`: files of other programs, kept as the roll is. */
+/**
+ * `rollcall render TEMPLATE:OUT`: renders configuration files from the catalog and keeps them up to
+ * date, like consul-template.
+ */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { HOOK_MS_DEFAULT, RENDER_DEBOUNCE_MS_DEFAULT } from '../../../model/client-limits.js';
@@ -66,7 +69,7 @@ async function runRender(
   const times = { debounceMs: debounce, timeoutMs: execTimeout };
   const plan = { renderings, command: exec, ...times, isOnce: once };
   await withClient(command, async (client) => {
-    // Later losses of connection are waited out; a cluster that was never there is told at once.
+    // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
     await client.ready();
     await untilSignal((signal) => keepRendered(client, plan, signal));
   });
@@ -85,7 +88,10 @@ async function renderingAt(place: string): Promise<Rendering> {
   }
 }
 
-/** A file that is written twice would change for ever, and a template that is written over is lost. */
+/**
+ * Rejects output paths that are used twice, which would be rewritten forever, or that would
+ * overwrite a template.
+ */
 function checkOuts(renderings: readonly Rendering[]): void {
   const taken = new Set(renderings.map(({ path }) => path));
   for (const { out } of renderings) {

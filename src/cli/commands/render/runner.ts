@@ -1,6 +1,7 @@
 /**
- * Keeps files as the roll is, and runs a command when one of them has changed. The command runs after the first look in any case:
- * nobody knows whether an earlier process got that far. Whatever fails is told and tried again, until it succeeds.
+ * The render loop: keeps output files in sync with the catalog and runs a command when one changes.
+ * The command always runs after the first render, because an earlier process may have exited before
+ * running it. Failures are reported and retried until they succeed.
  */
 
 import { readFile, stat } from 'node:fs/promises';
@@ -20,9 +21,9 @@ import { isWritable, serversOf, type Template } from './template.js';
 
 export interface Rendering {
   readonly template: Template;
-  /** Of the template. */
+  /** Path of the template file. */
   readonly path: string;
-  /** undefined: standard output. */
+  /** Path of the output file, or undefined for standard output. */
   readonly out: string | undefined;
 }
 
@@ -30,24 +31,24 @@ export interface RenderPlan {
   readonly renderings: readonly Rendering[];
   readonly command?: string | undefined;
   readonly debounceMs: number;
-  /** Of one run of the command. */
+  /** Timeout for one run of the command. */
   readonly timeoutMs: number;
   readonly isOnce: boolean;
 }
 
-/** Of the services that the templates name. */
+/** The latest instances and traffic splits of the services that the templates reference. */
 interface Lists {
   readonly instances: Map<string, readonly Instance[]>;
-  /** Undefined: it has none. */
+  /** The traffic split of each service, or undefined if it has none. */
   readonly splits: Map<string, Split | undefined>;
 }
 
-/** After the first failure; each further pause is twice as long. */
+/** Delay before the first retry. It doubles after each further failure. */
 const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 };
 const MODE = 0o644;
 const PERMISSIONS = 0o7777;
 
-/** Ends when `signal` aborts, or after the first time. */
+/** Renders on every change until `signal` aborts, or only once if `plan.isOnce` is set. */
 export async function keepRendered(
   client: Client,
   plan: RenderPlan,
@@ -64,7 +65,7 @@ export async function keepRendered(
   const renderer = new Renderer(plan);
   let coming: ReturnType<typeof latest.next> | undefined;
   for (let failures = 0; !signal.aborted; ) {
-    // Only who asks gets the latest.
+    // Keep one `next()` call pending: the iterator delivers updates only on demand.
     coming ??= latest.next();
     const pauseMs = exponentialDelayMs(RETRY_BACKOFF, failures - 1);
     const come = failures === 0 ? await coming : await within(systemTime, pauseMs, coming);
@@ -80,7 +81,7 @@ export async function keepRendered(
   }
 }
 
-/** The same lists after each change of how two versions share the users of one service. */
+/** Updates and yields `serviceData` whenever the service's traffic split changes. */
 async function* splitsWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
   for await (const { split } of splitChangesOf(client, service, signal)) {
     lists.splits.set(service, split);
@@ -88,7 +89,7 @@ async function* splitsWith(client: Client, service: string, lists: Lists, signal
   }
 }
 
-/** The same lists after each change of one service. */
+/** Updates and yields `serviceData` whenever the service's instances change. */
 async function* instancesWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
   let reported: ReadonlySet<string> = new Set();
   for await (const { event, instances } of changesOf(client, service, signal)) {
@@ -97,7 +98,8 @@ async function* instancesWith(client: Client, service: string, lists: Lists, sig
     for (const warning of warnings)
       if (!reported.has(warning)) note(printable(`rollcall: ${warning}`));
     reported = new Set(warnings);
-    // Only a name that never had an instance may be mistyped.
+    // Suggest similar names only for an empty snapshot. A service that has had instances is not a
+    // typo.
     if (instances.length === 0 && event.type === 'snapshot') await hintService(client, service);
     lists.instances.set(service, instances);
     yield lists;
@@ -124,7 +126,10 @@ class Renderer {
     this.#plan = plan;
   }
 
-  /** Answers what failed and may succeed later. Rejects when a file cannot even be written at first. */
+  /**
+   * Writes all files and runs the command if needed. Returns the message of a retryable failure.
+   * Rejects if a file cannot be written on the first render.
+   */
   async render({ instances, splits }: Lists): Promise<string | undefined> {
     const called = [...instances].map(([name, all]) => {
       return [name, serversOf(all, splits.get(name))] as const;
@@ -142,7 +147,7 @@ class Renderer {
     return this.#runCommand();
   }
 
-  /** Whether it differs from what was there. */
+  /** Writes the output if it has changed, and returns whether it did. */
   async #write(rendering: Rendering, text: string): Promise<boolean> {
     const { out } = rendering;
     if (out !== undefined) return writeIfOther(out, text);
@@ -161,13 +166,16 @@ class Renderer {
   }
 }
 
-/** Whoever reads it finds the old text or the new one, whole, and may read it as before. */
+/**
+ * Atomically replaces the file if its content differs, preserving its permissions. Returns whether
+ * it was written.
+ */
 async function writeIfOther(path: string, text: string): Promise<boolean> {
   const known = await maybe(readFile(path, 'utf8'));
   if (known === text) return false;
   const mode = (await maybe(stat(path)))?.mode ?? MODE;
   await writeWhole(path, mode & PERMISSIONS, async (file) => {
-    // Opening it left out what the umask of this process forbids.
+    // Set the mode explicitly, because the umask may have cleared bits when the file was created.
     await file.chmod(mode & PERMISSIONS);
     await file.writeFile(text);
   });

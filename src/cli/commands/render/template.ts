@@ -1,6 +1,7 @@
 /**
- * Templates in which servers of the roll are written down for programs that read files. The language is Mustache, which has no code
- * of its own. A name that means nothing is refused: it would leave a hole in somebody's configuration.
+ * Mustache templates that render the catalog's instances into configuration files. Mustache is
+ * logic-less, so templates cannot run code. Unknown names are rejected, because they would silently
+ * render as empty text.
  */
 
 import type { TemplateSpans } from 'mustache';
@@ -15,7 +16,7 @@ import type { Split } from '../../../model/split.js';
 type Servers = ReadonlyMap<string, readonly Server[]>;
 
 export interface Template {
-  /** That it names, each once. */
+  /** The distinct services that the template references. */
   readonly services: readonly string[];
   render(servers: Servers): string;
 }
@@ -24,13 +25,17 @@ type Token = TemplateSpans[number];
 
 const SERVICE = /^service\s+(\S.*)$/;
 const OF_SERVER = /^(tags|ports)\.[^.]+$/;
-/** A server chooses its id, its tags and more: none of it may begin another line or directive of the file. */
+/**
+ * Characters that are escaped in rendered values. Servers control their IDs and tags, so these must
+ * not be able to inject a line or directive into the file.
+ */
 const UNSAFE = /[^\p{L}\p{N}_.:@%+,=~?/[\]-]/gu;
 
-/** Throws an error that says what is wrong, and in which line. */
+/** Parses and validates a template. Throws an error with the line number if it is invalid. */
 export function readTemplate(text: string): Template {
   const services = new Set<string>();
-  // The package's types take tokens for texts there.
+  // Typed as unknown because the package's typings wrongly declare the tokens of `renderTokens` as
+  // strings.
   const tokens: unknown = Mustache.parse(text).map((token) => checked(token, { text, services }));
   if (services.size === 0)
     throw new Error('it names no service: put {{#service NAME}} and {{/service NAME}} into it');
@@ -51,13 +56,16 @@ export function readTemplate(text: string): Template {
   };
 }
 
-/** Dots would lead Mustache into the fields of something else. */
+/**
+ * Returns the key of a service in the Mustache view. Dots are replaced because Mustache treats them
+ * as property access.
+ */
 const keyOf = (service: string): string => `service ${service.replaceAll('.', '/')}`;
 
 interface Place {
   readonly text: string;
   readonly services: Set<string>;
-  /** Between the marks of a service: fields of its servers mean something. */
+  /** Whether the token is inside a service section, where server fields are valid. */
   readonly isInside?: boolean;
 }
 
@@ -90,28 +98,34 @@ function fieldProblem(type: string, name: string, { isInside }: Place): string |
 
 interface Server {
   readonly id: string;
-  /** Unique in its service, and a number: a name that every program accepts. */
+  /**
+   * A number that is unique within the service, usable as a server name in any configuration
+   * format.
+   */
   readonly sequence: number;
   readonly address: string;
-  /** The address if it is an IP address, otherwise empty: for programs that take no host names. */
+  /**
+   * The address if it is an IP address, otherwise empty. For programs that do not accept host
+   * names.
+   */
   readonly ip: string;
   readonly port: number;
-  /** With brackets around IPv6. */
+  /** HOST:PORT, with brackets around an IPv6 address. */
   readonly hostPort: string;
   readonly url: string;
   readonly protocol: string;
   readonly basePath: string;
-  /** From 1 to WEIGHT_MAX. */
+  /** Load balancing weight, scaled to the range 1 to `WEIGHT_MAX`. */
   readonly weight: number;
   readonly zone: string;
   readonly state: string;
-  /** It may be dead, and is served as a last resort. */
+  /** Whether the instance has timed out and is served only as a last resort. */
   readonly suspect: boolean;
   readonly tags: Readonly<Record<string, string>>;
   readonly ports: Readonly<Record<string, number>>;
 }
 
-/** In templates; besides, `tags.NAME` and `ports.NAME`. */
+/** The server fields available in templates, in addition to `tags.NAME` and `ports.NAME`. */
 const FIELDS: readonly string[] = [
   'id',
   'sequence',
@@ -128,17 +142,20 @@ const FIELDS: readonly string[] = [
   'suspect',
 ] satisfies (keyof Server)[];
 
-/** HAProxy takes no more. */
+/** The highest weight that HAProxy accepts. */
 const WEIGHT_MAX = 256;
 
 const HOST_NAME = /^[\w-]+(\.[\w-]+)*\.?$/;
 
-/** A proxy refuses the whole file if one address in it is neither a host name nor an IP address. */
+/**
+ * Returns whether the address is a host name or an IP address. A proxy rejects its whole
+ * configuration file if one address is invalid.
+ */
 export function isWritable({ address }: Pick<Instance, 'address'>): boolean {
   return HOST_NAME.test(address) || parseIp(address) !== undefined;
 }
 
-/** The endpoints of a service, in the order of joining. Empty if no instance may get traffic. */
+/** Returns the endpoints of a service in join order. Empty if no instance may receive traffic. */
 export function serversOf(instances: readonly Instance[], split?: Split): Server[] {
   const places = joined(effectiveEndpoints(instances.filter(isWritable), split));
   const most = places.reduce((largest, { weight }) => Math.max(largest, weight), 0);
@@ -146,7 +163,10 @@ export function serversOf(instances: readonly Instance[], split?: Split): Server
   return places.map((place) => serverOf(place, Math.max(1, Math.round(place.weight * scale))));
 }
 
-/** Workers that share a port are one server to whoever connects to it, with the weight of all. */
+/**
+ * Merges instances with the same address and port, such as workers that share a port, into one
+ * server with their total weight.
+ */
 function joined(instances: readonly Instance[]): Instance[] {
   const places = new Map<string, Instance>();
   for (const instance of instances) {
@@ -168,7 +188,10 @@ function serverOf(instance: Instance, weight: number): Server {
   return { id, sequence, ...place, protocol, basePath, weight, zone, state, suspect, tags, ports };
 }
 
-/** Templates find what was said, and nothing that every object has. */
+/**
+ * Copies a record into an object without a prototype, so that templates cannot read inherited
+ * properties.
+ */
 function fieldsOf<Value>(said: Readonly<Record<string, Value>>): Readonly<Record<string, Value>> {
   return Object.assign(Object.create(null), said);
 }

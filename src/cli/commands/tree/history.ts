@@ -1,4 +1,7 @@
-/** `rollcall tree history|diff|restore`: what stood at a path, when, by whom and why; and an end to it, for secrets. */
+/**
+ * `rollcall tree history|diff|restore`: shows a node's previous values with time, actor and reason,
+ * compares and restores them, and purges them (for leaked secrets).
+ */
 
 import { byline } from '../../../client/admin/actor.js';
 import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
@@ -23,7 +26,7 @@ import { describePayload, payloadRow, textOf } from '../../values/payload.js';
 import { makeParents, writtenBy } from './write.js';
 
 interface HistoryOptions extends Flags {
-  /** true: all of them. */
+  /** The revision whose value to purge, or true to purge all previous values. */
   readonly purge?: number | true;
 }
 
@@ -85,7 +88,7 @@ async function runHistory(client: Client, path: string, options: HistoryOptions)
   await printRows(values, output, { row: valueRow, columns: columns(Date.now()), wide: WIDE });
 }
 
-/** The latest first; at least one. */
+/** Returns the node's values, newest first. Throws if there are none. */
 async function valuesAt(client: Client, path: string): Promise<readonly NodeVersion[]> {
   const values = await client.history(path);
   if (values.length === 0) throw await noSuchPath(client, path);
@@ -150,7 +153,10 @@ export function addDiff(group: Command): void {
     ]);
 }
 
-/** Fails with what there is. */
+/**
+ * Returns the value written at `revision`. Otherwise throws an error that lists the available
+ * revisions.
+ */
 function valueOfRevision(values: readonly NodeVersion[], revision: number): NodeVersion {
   const found = values.find((value) => value.revision === revision);
   if (found !== undefined) return found;
@@ -173,7 +179,8 @@ async function printDifference(
   const { createTwoFilesPatch, FILE_HEADERS_ONLY } = await import('diff');
   const names = [nameOf(path, from), to === undefined ? 'deleted' : nameOf(path, to)] as const;
   const options = { headerOptions: FILE_HEADERS_ONLY };
-  // Values of one line often end without its end: that is worth a word only where it changed.
+  // If neither value ends with a newline, add one to both, so that the diff omits "No newline at
+  // end of file".
   const end = [before, after].some((text) => text.endsWith('\n')) ? '' : '\n';
   const [old, present] = [before, after].map((text) => (text === '' ? '' : text + end));
   const patch = createTwoFilesPatch(...names, old!, present!, undefined, undefined, options);
@@ -224,7 +231,7 @@ function replaced(path: string, { data }: NodeVersion, { revision }: NodeVersion
   return (t: Transaction) => t.check(path, { modifyRevision: revision }).set(path, data);
 }
 
-/** With the access list that it had. */
+/** Builds a transaction that recreates a deleted node with its previous data and ACL. */
 function created(path: string, { data, acl }: NodeVersion) {
   const isHidden = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
   if (isHidden) {

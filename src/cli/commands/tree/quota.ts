@@ -1,4 +1,4 @@
-/** `rollcall tree quota|du`: bounds of subtrees, and where the nodes and the bytes are. */
+/** `rollcall tree quota|du`: manages subtree quotas, and shows node and byte usage by subtree. */
 
 import { Option } from 'commander';
 import type { Client, QuotaView } from '../../../client/index.js';
@@ -84,7 +84,7 @@ function noQuota(quotas: readonly QuotaView[], path: string): Exit {
   return new Failure(`no quota is set on ${path}${near}`, hint);
 }
 
-/** "12 of 1000 nodes, 3.4 KiB of 10.0 MiB". */
+/** Formats quota usage, for example "12 of 1000 nodes, 3.4 KiB of 10.0 MiB". */
 export function describeQuota(quota: QuotaView): string {
   const parts = [
     ...(quota.maxNodes === 0 ? [] : [`${nodesOf(quota)} nodes`]),
@@ -149,7 +149,10 @@ async function sumUp(client: Client, path: string, depth: number): Promise<Usage
   return groups.list();
 }
 
-/** They bound what is shown too, though others share them. */
+/**
+ * Describes the quotas on ancestors of `path`. They limit this subtree too, but are shared with
+ * others.
+ */
 function quotasAbove(quotas: readonly QuotaView[], path: string): string[] {
   return quotas
     .filter((quota) => quota.path !== path && isWithin(path, quota.path))
@@ -162,19 +165,22 @@ interface Usage {
   readonly bytes: number;
 }
 
-/** Sums up a walk: it holds one sum a branch, not a node. */
+/**
+ * Accumulates usage during a tree walk. It stores one total per reported subtree, not one entry per
+ * node.
+ */
 export class UsageGroups {
   readonly #root: string;
   readonly #depth: number;
   readonly #sums = new Map<string, { nodes: number; bytes: number }>();
 
-  /** `depth`: how many levels below the root have sums of their own. */
+  /** `depth` is the number of levels below the root that get their own total. */
   constructor(root: string, depth: number) {
     this.#root = root;
     this.#depth = depth;
   }
 
-  /** A node of the walk: it counts for each branch that holds it. */
+  /** Adds a node to the total of every reported subtree that contains it. */
   add(path: string, bytes: number): void {
     if (!isWithin(path, this.#root)) return;
     this.#count(this.#root, bytes);
@@ -186,7 +192,7 @@ export class UsageGroups {
     }
   }
 
-  /** The largest first; the root, which holds all of them, last. */
+  /** Returns the totals, largest first, with the root's grand total last. */
   list(): Usage[] {
     const all = [...this.#sums].map(([path, sum]) => ({ path, ...sum }));
     const below = all.filter(({ path }) => path !== this.#root);

@@ -1,4 +1,7 @@
-/** `rollcall tree …`: the nodes themselves, below services and beside them. */
+/**
+ * `rollcall tree …`: commands that work directly on the nodes of the tree, including those that
+ * store the catalog.
+ */
 
 import type { Client, TreeNode } from '../../../client/index.js';
 import { describeSession } from '../../../format/names.js';
@@ -90,7 +93,7 @@ async function runLs(client: Client, path: string, options: LsOptions): Promise<
   await onPath(client, path, () => print(nodes, options));
 }
 
-/** As they come: a large folder needs no memory here. */
+/** Prints names as they arrive, so that a large listing does not have to fit in memory. */
 async function printNames(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
   const { limit = Infinity, recursive } = options;
   let shown = 0;
@@ -98,7 +101,7 @@ async function printNames(nodes: AsyncIterable<TreeNode>, options: LsOptions): P
     if (shown === limit) return sayMore(limit);
     shown++;
     const name = recursive ? path : nameOf(path);
-    // Programs get the name itself, a terminal what cannot drive it.
+    // Escape control characters on a terminal. Pipes and files get the exact name.
     printLine(process.stdout.isTTY ? printable(name) : name);
   }
 }
@@ -189,7 +192,7 @@ function printStat({ path, stat }: TreeNode, now: number): void {
 
 type AclOptions = Flags & { readonly set?: readonly AclEntry[] };
 
-/** A node without a list of its own. */
+/** The effective ACL of a node that has none: all permissions for everyone. */
 const EVERYONE: readonly AclEntry[] = [
   { scheme: 'world', id: 'anyone', permissions: READ | WRITE | CREATE | DELETE | ADMIN },
 ];

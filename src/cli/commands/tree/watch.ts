@@ -1,4 +1,4 @@
-/** `rollcall tree watch PATH`: every change of a node, its children or everything below, as it happens. */
+/** `rollcall tree watch PATH`: streams the changes of a node, its children or its whole subtree. */
 
 import { InvalidArgumentError, Option } from 'commander';
 import type * as api from '../../../client/index.js';
@@ -42,7 +42,7 @@ export function addTreeWatch(group: Command): void {
 
 async function runWatch(client: api.Client, path: string, flags: WatchFlags): Promise<void> {
   const { output, scope, from } = flags;
-  // Later losses of connection are waited out; a cluster that was never there is told at once.
+  // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
   await client.ready();
   await using watch = client.watch(path, { scope, from });
   const describe = treeEventPrinter(path);
@@ -63,7 +63,7 @@ function parseFrom(text: string): WatchFlags['from'] {
   throw new InvalidArgumentError('Expected snapshot, now, or a revision.');
 }
 
-/** When it was seen here, and up to where the watch has come. */
+/** The local time at which an event was received, and the revision that the watch has reached. */
 interface Seen {
   readonly time: number;
   readonly revision: number;
@@ -74,7 +74,10 @@ interface TypedLine {
   readonly text: string;
 }
 
-/** Being current is no news unless it was in doubt. */
+/**
+ * Returns a stateful formatter for watch events. It prints a `live` event only if the watch was
+ * stale before.
+ */
 export function treeEventPrinter(path: string): (event: api.WatchEvent, seen: Seen) => TypedLine[] {
   let isStale = false;
   let history: string | undefined;
@@ -114,7 +117,10 @@ function changeLine(change: api.TreeChange, at: string, revision: number): Typed
   return { type, text };
 }
 
-/** One object for each changed node; of a snapshot one with all nodes. */
+/**
+ * Converts an event to JSON rows: one per changed node, or a single row with all nodes for a
+ * snapshot.
+ */
 export function treeEventRows(event: api.WatchEvent, seen: Seen): object[] {
   const time = isoTime(seen.time);
   switch (event.type) {

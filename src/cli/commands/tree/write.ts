@@ -1,4 +1,7 @@
-/** `rollcall tree set|create|rm`: changes nodes. An ephemeral one lives as long as this command does, or the COMMAND that it wraps. */
+/**
+ * `rollcall tree set|create|rm`: commands that change nodes. An ephemeral node exists for as long
+ * as this command, or the COMMAND that it wraps, is running.
+ */
 
 import { Option } from 'commander';
 import { byline } from '../../../client/admin/actor.js';
@@ -19,19 +22,21 @@ import { parseAclEntry, parseDurationOption, parseNewPath, parsePath } from '../
 import { readPayload } from '../../values/payload.js';
 import { nodesBelow } from '../../walk.js';
 
-/** The node as it was written. */
+/** The version and revision of a node after a write. */
 interface Written {
   readonly version: number;
   readonly revision: number;
 }
 
-/** Of a transaction that writes one node. */
+/**
+ * Extracts the node's version and revision from the result of a transaction that writes one node.
+ */
 export function writtenBy({ results: [step], revision }: api.TransactionResult): Written {
   const version = step === undefined || step.type === 'delete' ? 0 : step.stat.version;
   return { version, revision };
 }
 
-/** Those above a node to be made that are missing. */
+/** Creates any missing ancestors of `path`. */
 export async function makeParents(client: api.Client, path: string): Promise<void> {
   const parent = parentPath(path) ?? ROOT;
   if (parent === ROOT) return;
@@ -40,7 +45,10 @@ export async function makeParents(client: api.Client, path: string): Promise<voi
   });
 }
 
-/** Others may create and remove the node in between; after this many attempts the command gives up. */
+/**
+ * Maximum attempts of `set --create`, which races with other clients that create and delete the
+ * node.
+ */
 const ATTEMPTS_MAX = 5;
 
 type SetOptions = Flags & { readonly create?: true };
@@ -77,7 +85,7 @@ export function addSet(group: Command): void {
 
 interface Change {
   readonly bytes: Uint8Array;
-  /** In whose name. */
+  /** The actor and reason to record in the node's history. */
   readonly by: api.AuditInfo;
   readonly version?: number | undefined;
 }
@@ -165,7 +173,10 @@ interface CreateRequest {
   readonly flags: CreateFlags;
 }
 
-/** What stands after `--` is the command; commander itself no longer knows where that was. */
+/**
+ * Splits the positional arguments into DATA and the command after `--`. It needs the raw `argv`,
+ * because commander does not keep the position of `--`.
+ */
 export function splitCommand(given: readonly string[], line: readonly string[]) {
   const dashes = line.indexOf('--');
   const words = dashes < 0 ? 0 : line.length - dashes - 1;
@@ -200,11 +211,12 @@ async function createEphemeral(
 ): Promise<void> {
   await using session = await client.session();
   const created = await session.create(path, data, createOptions(flags));
-  // A wrapped command owns stdout.
+  // Print to stderr, because stdout belongs to the wrapped command.
   if (commandLine.length > 0)
     note(`rollcall: created ${printable(created.path)}, until this command ends`);
   const holding = holdNode(session, commandLine);
-  // Signals are handled by now: a script that waits for this line may send one at once.
+  // Print only now that the signal handlers are installed: a script that waits for this line may
+  // send a signal immediately.
   if (commandLine.length === 0) printText(created.path);
   const { code, signal, lost } = await holding;
   if (lost !== undefined) throw new Failure(`${created.path} is gone: ${lost}`);
@@ -224,8 +236,9 @@ function createOptions(flags: CreateFlags): api.CreateOptions {
 }
 
 /**
- * Keeps a session, and with it its nodes, for as long as a command runs or until a signal. Invariant: when the session
- * is lost first, COMMAND is told to end: it must not go on as if its node were there. `lost`: why it is gone, if it is.
+ * Keeps the session, and so its ephemeral nodes, alive until the command exits or a termination
+ * signal arrives. Invariant: if the session is lost first, COMMAND is terminated, so that it does
+ * not run as if its node still existed. `lostReason` is set in that case.
  */
 async function holdNode(session: api.Session, commandLine: readonly string[]) {
   const { signal: held } = session;
@@ -331,21 +344,25 @@ async function sumOf(client: api.Client, path: string) {
 }
 
 interface Removed {
-  /** In whose name. */
+  /** The actor and reason to record with each deletion. */
   readonly by: api.AuditInfo;
   nodes: number;
-  /** Each at a revision of its own. */
+  /** Number of writes so far, each with its own revision. */
   changes: number;
   revision: number;
 }
 
 const PROGRESS_MS = 1_000;
-/** Others may add as fast as we remove: past this many rounds over one node it is theirs. */
+/**
+ * Maximum passes over one node's children before giving up, because other clients may add nodes as
+ * fast as they are removed.
+ */
 const ROUNDS_MAX = 100;
 
 /**
- * Removes a subtree: at one revision when the cluster takes it in one, else in pieces from below, so that at every
- * moment what is left is whole. Nodes that others remove meanwhile are no failure.
+ * Removes a subtree: atomically if it fits in one write, otherwise in batches from the leaves up,
+ * so that the remainder is always a connected tree. Nodes that other clients remove concurrently
+ * are not an error.
  */
 async function removeSubtree(
   client: api.Client,
@@ -364,7 +381,7 @@ async function removeSubtree(
   return removed;
 }
 
-/** False: it is too large for one change. */
+/** Removes a subtree in one write. Returns false if it is too large for that. */
 async function removeAtOnce(client: api.Client, path: string, removed: Removed): Promise<boolean> {
   try {
     const { nodes, revision } = await client.delete(path, { ...removed.by, recursive: true });
@@ -416,7 +433,10 @@ async function removeChild(client: api.Client, path: string, removed: Removed): 
   }
 }
 
-/** A page of them in one transaction; one by one when somebody else touched any of them. */
+/**
+ * Removes a page of leaf nodes in one transaction. Falls back to removing them individually if
+ * another client changed any of them.
+ */
 async function removeLeaves(
   client: api.Client,
   leaves: readonly api.TreeNode[],

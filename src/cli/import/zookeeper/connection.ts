@@ -1,6 +1,7 @@
 /**
- * One session with a ZooKeeper whose tree is read, in the protocol that the members' own door speaks. Requests go out
- * together, answers come in their order; a server that is silent for the session's time is given up.
+ * Minimal ZooKeeper client session for reading a tree, built on the wire codec of the ZooKeeper
+ * protocol adapter. Requests are pipelined and responses arrive in order. The connection fails if
+ * the server sends nothing for the session timeout.
  */
 
 import { once } from 'node:events';
@@ -28,7 +29,7 @@ const PASSWORD_BYTES = 16;
 const AUTH_XID = -4;
 const AGAIN = 'check that ZooKeeper runs there, then run this again: it goes on where it stopped';
 
-/** An answer that is an error, by ZooKeeper's number. */
+/** An error response from ZooKeeper, with its numeric error code. */
 export class Refusal extends Exit {
   readonly error: number;
 
@@ -75,7 +76,10 @@ export class Connection {
     socket.on('close', () => this.#fail('it closed the connection'));
   }
 
-  /** To the first that answers. `credential`: USER:PASSWORD, or empty. */
+  /**
+   * Connects to the first address that responds. `credential` is USER:PASSWORD, or empty for no
+   * authentication.
+   */
   static async open(addresses: readonly string[], credential: Secret): Promise<Connection> {
     let problem: unknown;
     for (const address of addresses) {
@@ -102,12 +106,18 @@ export class Connection {
     }
   }
 
-  /** The body of the answer. Throws a `Refusal`, or an `Exit` when the connection is over. */
+  /**
+   * Sends a request and resolves with the response body. Rejects with a `ZooKeeperError` for an
+   * error response, or with an `Exit` if the connection has failed.
+   */
   ask(opcode: number, write: (writer: JuteWriter) => void): Promise<JuteReader> {
     return this.#send(++this.#xid, opcode, write);
   }
 
-  /** Paths at which a watch was used up since the last call, as soon as there is one. Throws when the connection is over. */
+  /**
+   * Waits until at least one watch has fired, and returns the paths of all watches that fired since
+   * the last call. Throws if the connection has failed.
+   */
   async changes(): Promise<ReadonlySet<string>> {
     while (this.#changed.size === 0) {
       if (this.#end !== undefined) throw this.#end;
@@ -175,7 +185,7 @@ export class Connection {
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
 
-  /** What is asked in one turn goes out in one piece. */
+  /** Buffers a request. All requests made synchronously are sent in a single socket write. */
   #write(write: (writer: JuteWriter) => void): void {
     if (this.#requests.frames === 0)
       queueMicrotask(() => this.#socket.write(this.#requests.take()));
@@ -191,7 +201,7 @@ export class Connection {
   }
 
   #answer(reader: JuteReader): void {
-    // The answer to the greeting alone has no header.
+    // The connect response is the only one without a reply header.
     if (!this.#isGreeted) {
       this.#isGreeted = true;
       this.#next()?.resolve(reader);
@@ -201,7 +211,8 @@ export class Connection {
     reader.long();
     const code = reader.int();
     if (xid === EVENT_XID) this.#onEvent(reader);
-    // Members of Rollcall answer pings between other requests, not in their turn.
+    // Do not match events and ping responses to pending requests. A Rollcall member may respond to
+    // a ping out of order.
     if (xid === EVENT_XID || xid === PING_XID) return;
     const next = this.#next();
     if (code === OK) next?.resolve(reader);

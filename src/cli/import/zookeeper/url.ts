@@ -1,4 +1,4 @@
-/** Where a tree of ZooKeeper is: `zk://[USER:PASSWORD@]HOST[:PORT],…[/PATH]`. Pure. */
+/** Parses the URL of a ZooKeeper tree: `zk://[USER:PASSWORD@]HOST[:PORT],…[/PATH]`. */
 import { InvalidArgumentError } from 'commander';
 import { Secret } from '../../../lib/secret.js';
 import { pathProblem, ROOT } from '../../../model/path.js';
@@ -6,7 +6,7 @@ import { parseEndpoints } from '../../parse.js';
 
 export interface ZooKeeperPlace {
   readonly addresses: readonly string[];
-  /** USER:PASSWORD, or empty. */
+  /** The credential as USER:PASSWORD, or empty if the URL has none. */
   readonly credential: Secret;
   readonly path: string;
 }

@@ -1,7 +1,8 @@
 /**
- * A configuration file: YAML in, settings with the lines they stand on out, or everything that is wrong
- * with it. Refuses what a configuration does not need and an accident or an attack does: aliases, anchors,
- * tags, several documents, keys twice, more than 64 KiB. Its texts are never evaluated or expanded.
+ * Parses a member's YAML config file into settings labeled with their line numbers, or returns all
+ * errors. It rejects YAML features that a config does not need and that invite mistakes or attacks:
+ * aliases, anchors, tags, multiple documents, duplicate keys, and files over 64 KiB. Values are
+ * never evaluated or expanded.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, type Node, type Pair, parseDocument, visit } from 'yaml';
@@ -14,7 +15,10 @@ export interface FileSettings {
   readonly problems: readonly string[];
 }
 
-/** One mistake can make the parser complain of every line behind it. */
+/**
+ * Maximum number of YAML errors to report, because one mistake can cause an error on every
+ * following line.
+ */
 const FAULTS_MAX = 10;
 const NESTED = 'is nested too deeply';
 const BYTE_ORDER_MARK = '\uFEFF';
@@ -28,7 +32,7 @@ export function parseSettingsFile(path: string, text: string): FileSettings {
   try {
     return parse(path, text);
   } catch (error) {
-    // The parser goes down into what is nested, and the stack ends before 64 KiB of brackets do.
+    // The YAML parser is recursive, and 64 KiB of nested brackets is enough to overflow the stack.
     if (!(error instanceof RangeError)) throw error;
     return { given: {}, problems: [`${path}: ${NESTED}`] };
   }
@@ -57,7 +61,7 @@ function parse(path: string, text: string): FileSettings {
 type At = (offset: number) => string;
 type SettingPair = Pair<Node, Node | null>;
 
-/** What YAML could do and a configuration must not. */
+/** Reports the YAML features that a config file must not use: aliases, anchors and tags. */
 function extras(document: ReturnType<typeof parseDocument>, at: At): string[] {
   const problems: string[] = [];
   visit(document, {
@@ -92,7 +96,7 @@ function settingsOf(
   return { given, problems };
 }
 
-/** The parser's words, without its advice to programmers. */
+/** Shortens a YAML parser message by dropping its advice for programmers. */
 function wordsOf(message: string): string {
   if (message.includes('call stack')) return NESTED;
   return message.split(/[\n;]/)[0]!;

@@ -1,4 +1,4 @@
-/** The founders of a cluster as a setting names them, and what a member may be called. */
+/** Parses and validates the `initial-members` setting, member names and peer addresses. */
 
 import {
   type HostPort,
@@ -13,12 +13,15 @@ export const MEMBER_NAME = /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/i;
 export const NAME_RULE = 'must be letters, digits, dots and dashes, at most 63';
 const QUOTED_LENGTH_MAX = 60;
 
-/** Why nobody could be called so. */
+/** Returns an error message if the member name is invalid, or undefined if it is valid. */
 export function memberNameProblem(name: string): string | undefined {
   return MEMBER_NAME.test(name) ? undefined : `a member's name ${NAME_RULE}, not ${quote(name)}`;
 }
 
-/** "r1=HOST:PORT,r2=…" as flags have it, or names with their addresses as files do. */
+/**
+ * Parses the initial members from flag syntax ("r1=HOST:PORT,r2=…") or from a config file's map of
+ * names to addresses. Returns the members and all validation errors.
+ */
 export function readInitialMembers(given: string | Readonly<Record<string, unknown>>) {
   const parts = typeof given === 'string' ? given.split(',').map(splitMember) : entriesOf(given);
   const problems = parts.flatMap((part) =>
@@ -65,7 +68,7 @@ export function quote(value: unknown): string {
   return text.length > QUOTED_LENGTH_MAX ? `${text.slice(0, QUOTED_LENGTH_MAX)}…` : text;
 }
 
-/** Where a member is reached. */
+/** Parses a member's HOST:PORT address. Returns undefined if the host or the port is invalid. */
 export function splitAddress(address: string): HostPort | undefined {
   const place = parseHostPort(address);
   return place !== undefined && isPort(place.port) && isHost(place.host) ? place : undefined;
@@ -73,7 +76,8 @@ export function splitAddress(address: string): HostPort | undefined {
 
 export function isHost(text: string): boolean {
   if (parseIp(text) !== undefined) return true;
-  // The system reads "0" and "127.1" as IPv4 addresses, which nobody sees in them.
+  // Reject names that end in a numeric label. The system resolver treats forms such as "0" and
+  // "127.1" as IPv4 addresses, which users do not expect.
   return (
     /^[a-z0-9_]([a-z0-9_.-]{0,252})?$/i.test(text) && !/(^|\.)(\d+|0x[0-9a-f]*)\.?$/i.test(text)
   );

@@ -1,6 +1,7 @@
 /**
- * By what members know each other: a join secret, certificates, or both. The settings, what must hold between them, and
- * the files that they name. Says what is wrong with a secret's file, never what it holds.
+ * Peer authentication settings: a join secret, TLS certificates, or both. Defines the settings,
+ * validates their combinations, and loads the files that they name. Error messages never include
+ * the content of a secret file.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +33,9 @@ export const TRUST_SETTINGS = {
 
 const TLS_FILES = ['tls-cert', 'tls-key', 'tls-ca'] as const;
 
-/** Undefined: not given. */
+/**
+ * Raw values of the peer authentication settings. Undefined means that the setting was not given.
+ */
 export type TrustSettings = {
   readonly [Name in Exclude<keyof typeof TRUST_SETTINGS, 'tls-dir'>]: string | undefined;
 };
@@ -44,7 +47,10 @@ export interface TrustFiles {
     | undefined;
 }
 
-/** Where `rollcall cert` has written them, unless they are named one by one. */
+/**
+ * Resolves the TLS file paths. A file that is not set explicitly defaults to the name that
+ * `rollcall cert` gives it in `dir`.
+ */
 export function filesIn(
   dir: string | undefined,
   member: string,
@@ -72,7 +78,7 @@ function joinSecretOf(settings: TrustSettings): TrustFiles['joinSecret'] {
   return file === undefined ? undefined : { file, mode };
 }
 
-/** Whether a member must prove itself to be heard. */
+/** Returns whether peers must authenticate, with either the join secret or a certificate. */
 export function isProofWanted({ joinSecret, tls }: TrustFiles): boolean {
   return joinSecret?.mode === 'require' || tls?.mode === 'require';
 }
@@ -96,7 +102,10 @@ interface Owner {
   readonly trust: TrustFiles;
 }
 
-/** Throws when the files cannot be used. They are looked at for as long as the process lives. */
+/**
+ * Loads the join secret and the TLS credentials, and throws if they are unusable. The TLS files are
+ * watched for changes for the lifetime of the process.
+ */
 export async function openTrust(
   { name, cluster, trust }: Owner,
   log: Logger,
@@ -111,14 +120,14 @@ export async function openTrust(
   return { joinSecret, tls: { source, mode: tls.mode } };
 }
 
-/** As `openTrust`, and nothing is kept. */
+/** Validates the same files as `loadPeerAuth`, without keeping or watching them. */
 export async function checkTrust({ name, cluster, trust }: Owner): Promise<void> {
   const { joinSecret, tls } = trust;
   if (joinSecret !== undefined) readJoinSecret(joinSecret.file);
   if (tls !== undefined) await readCredentials(tls.files, Date.now(), { cluster, member: name });
 }
 
-/** The same, as flags of commands that ask members. */
+/** Peer authentication flags for commands that connect to members over the peer protocol. */
 export interface TrustFlags {
   readonly cluster?: string;
   readonly joinSecretFile?: string;
@@ -127,7 +136,10 @@ export interface TrustFlags {
   readonly tlsCa?: string;
 }
 
-/** Undefined: no files were given. The certificate may be that of any member. */
+/**
+ * Reads the peer credentials that the flags name, or returns undefined if they name none. The
+ * certificate of any member is accepted.
+ */
 export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
   const settings = {
     'join-secret-file': flags.joinSecretFile,
@@ -150,7 +162,10 @@ export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
 
 const REMEDY = 'make one with `openssl rand -hex 32`, and give each member the same';
 
-/** White space around it does not count: editors leave some. */
+/**
+ * Reads the join secret from a file. Surrounding whitespace is ignored, because editors often add
+ * some.
+ */
 export function readJoinSecret(path: string): Secret<Uint8Array> {
   const secret = Buffer.from(readSmallFile(path).trim());
   if (secret.length >= JOIN_SECRET_BYTES_MIN) return new Secret(secret);

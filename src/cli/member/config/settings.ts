@@ -1,7 +1,8 @@
 /**
- * The settings of a member: what they are called, what they may be, and what becomes of them. Every
- * problem is found at once and said in the words of wherever its value was given. Refuses what would
- * expose an unprotected member beyond this machine. Reads no file and no environment.
+ * Schema and validation for a member's settings, and their conversion to `MemberOptions`. All
+ * errors are reported at once, each under the name that the setting has in its source (flag,
+ * variable or file). A configuration that would expose an unprotected member to other machines is
+ * rejected. This module reads neither files nor the environment.
  */
 
 import { isIP } from 'node:net';
@@ -39,35 +40,41 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
 
 export interface MemberOptions {
   readonly name: string;
-  /** What its operator calls the cluster. */
+  /** The cluster name that the operator chose. */
   readonly cluster: string;
   readonly dataDir: string;
-  /** Empty for one that is no founder. */
+  /** The members that bootstrap the cluster. Empty if this member is not one of them. */
   readonly initialMembers: readonly InitialMember[];
-  /** Peer addresses of a running cluster; undefined for founders that must not join one. */
+  /**
+   * Peer addresses of a running cluster to join. Undefined for an initial member that must not join
+   * an existing cluster.
+   */
   readonly joinVia: readonly string[] | undefined;
-  /** Those that open, by name, in the order of the list. */
+  /** The enabled listeners by protocol name, in the order of the protocol definitions. */
   readonly doors: Readonly<Record<string, DoorPlace>>;
   readonly trust: TrustFiles;
-  /** Names of the doors that anybody may use who reaches them from beyond this machine, by the operator's word. */
+  /**
+   * Names of the listeners that accept unauthenticated connections from other machines, which the
+   * operator allowed with `--insecure`.
+   */
   readonly exposed: readonly string[];
-  /** Everybody may read the metrics, whatever the rules of access say. */
+  /** Whether metrics can be read without authentication, regardless of the access rules. */
   readonly isMetricsOpen: boolean;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts: readonly string[] | undefined;
-  /** Connections of clients at once. */
+  /** Maximum number of concurrent client connections. */
   readonly maxConnections: number;
-  /** Undefined: it takes none by itself. */
+  /** Schedule for automatic backups. Undefined disables them. */
   readonly backups: BackupPlan | undefined;
   readonly logLevel: LogLevel;
 }
 
 interface DoorPlace extends Door {
-  /** HOST:PORT. */
+  /** The address to listen on, as HOST:PORT. */
   readonly listen: string;
-  /** HOST:PORT that others are told. */
+  /** The address to advertise to clients and peers, as HOST:PORT. */
   readonly address: string;
-  /** By the names of its settings. Left out: it has none. */
+  /** Protocol-specific settings by name. Omitted if the protocol has none. */
   readonly choices?: DoorChoices;
 }
 
@@ -75,7 +82,10 @@ const HOST_RULE = 'must be a host name or an IP address, without a port';
 
 const BACKUP_EVERY_MS_MIN = 60_000;
 
-/** What is of another type breaks the same rule. */
+/**
+ * Creates a schema for a string setting. A value of the wrong type gets the same error message as
+ * an invalid string.
+ */
 const text = (isValid: (text: string) => boolean, rule: string) =>
   v.pipe(v.string(rule), v.check(isValid, rule));
 const number = (isValid: (number: number) => boolean, rule: string) =>
@@ -91,11 +101,17 @@ const SWITCH = v.boolean('must be true or false');
 
 const addressesIn = (list: string): string[] => list.split(',').map((part) => part.trim());
 const portOf = ({ name }: Door): string => `${name}-port`;
-/** By its name at the door, what each is called here. */
+/**
+ * Returns a protocol's own settings, each with its full name, which has the protocol name as a
+ * prefix.
+ */
 const settingsOf = ({ name: door, settings = [] }: Door) =>
   settings.map((setting) => ({ ...setting, fullName: `${door}-${setting.name}` }));
 
-/** Each is called the same in a file, as a flag (`--name`) and in the environment (`ROLLCALL_NAME`). */
+/**
+ * Schemas of all settings. Each setting has the same name in the config file, as a flag (`--name`)
+ * and in the environment (`ROLLCALL_NAME`).
+ */
 const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   name: text((name) => MEMBER_NAME.test(name), NAME_RULE),
   cluster: text(isClusterName, 'must be small letters, digits and dashes, at most 63'),
@@ -164,18 +180,21 @@ interface Settings extends TrustSettings {
   readonly 'allowed-hosts': readonly string[] | undefined;
   readonly 'tls-dir': string | undefined;
   readonly 'max-connections': number;
-  /** Undefined: none are taken. */
+  /** Directory for automatic backups. Undefined disables them. */
   readonly 'backup-dir': string | undefined;
   readonly 'backup-every': string;
   readonly 'backup-keep': number;
   readonly 'log-level': LogLevel;
-  /** And those of the doors. */
+  /** The settings of the protocol listeners, such as their ports. */
   readonly [name: string]: unknown;
 }
 
 export const SETTING_NAMES: readonly string[] = Object.keys(SETTINGS);
 
-/** What nobody has to say. The peer port comes from the address among the initial members. */
+/**
+ * Default values of the optional settings. The peer port defaults to the port of this member's
+ * address in `initial-members`.
+ */
 const DEFAULTS: Readonly<Record<string, unknown>> = {
   cluster: DEFAULT_CLUSTER,
   listen: '127.0.0.1',
@@ -194,9 +213,15 @@ const DEFAULTS: Readonly<Record<string, unknown>> = {
 const REQUIRED: readonly string[] = ['name', 'data-dir', 'initial-members'];
 
 export interface GivenSetting {
-  /** As typed as its source is: text from flags, numbers and truth values from a file. */
+  /**
+   * The value as its source provides it: a string from a flag, or possibly a number or boolean from
+   * a file.
+   */
   readonly value: unknown;
-  /** What to call it when it is wrong: "--name", "ROLLCALL_NAME", "r1.yaml:3: name". */
+  /**
+   * How error messages refer to the setting, for example "--name", "ROLLCALL_NAME" or "r1.yaml:3:
+   * name".
+   */
   readonly label: string;
 }
 
@@ -206,7 +231,7 @@ export type ParsedOptions =
   | { readonly ok: true; readonly options: MemberOptions; readonly settings: Settings }
   | { readonly ok: false; readonly problems: readonly string[] };
 
-/** What its value is: "number", "boolean", … */
+/** Returns the schema type of a setting, such as "number" or "boolean". */
 export const typeOf = (name: string): string => SETTINGS[name]!.type;
 export const flagOf = (name: string): string => `--${name}`;
 export const variableOf = (name: string): string =>
@@ -241,12 +266,15 @@ function missing(name: string): string {
     : text;
 }
 
-/** Appends the rejected value, except to the issues of a transform, which quote it themselves. */
+/**
+ * Formats a validation issue and appends the rejected value. Issues from a transform already quote
+ * the value.
+ */
 function say({ type, message }: v.GenericIssue, value: unknown): string {
   return type === 'raw_transform' ? message : `${message}, not ${quote(value)}`;
 }
 
-/** What only holds between settings. */
+/** Validates the constraints between settings and, if they hold, builds the member options. */
 function place(settings: Settings, given: GivenSettings): ParsedOptions {
   const label = (name: string): string => given[name]?.label ?? flagOf(name);
   const self = founder(settings) ?? newcomer(settings, label);
@@ -273,7 +301,10 @@ function founder({ name, 'initial-members': all }: Settings): InitialMember | un
   return all.find((member) => member.name === name);
 }
 
-/** The others look for it where it says, or listens. Or why it is none. */
+/**
+ * Returns the name and peer address of a member that joins a running cluster, or an error message.
+ * The address is the advertised one, which defaults to the listen address.
+ */
 function newcomer(settings: Settings, label: Label): InitialMember | string {
   const { name, listen, advertise = listen, join } = settings;
   if (join === undefined) return `${label('initial-members')} must contain ${name}, this member`;
@@ -286,7 +317,10 @@ function newcomer(settings: Settings, label: Label): InitialMember | string {
   return self;
 }
 
-/** All members may have the same list: none joins by asking itself. */
+/**
+ * Returns the join addresses other than this member's own, or undefined if none remain. This lets
+ * all members use the same `--join` list.
+ */
 function others(join: readonly string[] | undefined, { peerAddress }: InitialMember) {
   const addresses = join?.filter((address) => address !== peerAddress) ?? [];
   return addresses.length > 0 ? addresses : undefined;
@@ -314,8 +348,10 @@ function exposureProblems(settings: Settings, doors: readonly Door[], label: Lab
 }
 
 /**
- * Members prove themselves by certificates or by a secret. Clients are asked nothing before rules are enforced, and without
- * TLS whoever listens would hear what they show then.
+ * Returns the listeners that other machines can reach without protection. The peer listener is
+ * protected by certificates or a join secret. Client listeners need TLS: clients do not
+ * authenticate until access rules are enforced, and after that an eavesdropper could read their
+ * credentials from plaintext connections.
  */
 function unprotected(settings: Settings, doors: readonly Door[]): readonly Door[] {
   if (isLoopback(settings.listen)) return [];
@@ -324,7 +360,10 @@ function unprotected(settings: Settings, doors: readonly Door[]): readonly Door[
   return doors.filter(({ name }) => !isProven[name === 'peer' ? 'members' : 'clients']);
 }
 
-/** Whoever says more of a door wants somebody to listen there, unless the door was closed on purpose. */
+/**
+ * Reports a setting for a protocol that is not enabled, because the operator probably meant to
+ * enable it. There is no error if the protocol was disabled explicitly.
+ */
 function uselessProblems(given: GivenSettings): string[] {
   return GUEST_DOORS.flatMap((door) => {
     const names = [portOf(door), ...settingsOf(door).map(({ fullName }) => fullName)];
@@ -340,7 +379,7 @@ function placeMember(
   doors: readonly Door[],
 ): MemberOptions {
   const { listen } = settings;
-  // All addresses of this machine are nobody's address: tell the one the members use.
+  // A wildcard address cannot be advertised, so default to the host of this member's peer address.
   const found = isWildcard(listen) ? splitAddress(self.peerAddress)!.host : listen;
   const { advertise = found } = settings;
   return {
@@ -370,7 +409,9 @@ function placeMember(
   };
 }
 
-/** It stands in certificates. */
+/**
+ * Returns whether a cluster name is valid. It must be usable in the URI identity of a certificate.
+ */
 function isClusterName(cluster: string): boolean {
   return identityProblem({ cluster, member: ANY }) === undefined;
 }
@@ -386,7 +427,10 @@ function backupsOf(settings: Settings): BackupPlan | undefined {
     : { dir: resolve(dir), everyMs: parseDuration(every)!, keep };
 }
 
-/** `labelOf`: undefined for a setting that was not given. */
+/**
+ * Reports backup settings that have no effect without `backup-dir`. `getLabel` returns undefined
+ * for a setting that was not given.
+ */
 function backupProblems(labelOf: (name: string) => string | undefined): string[] {
   if (labelOf('backup-dir') !== undefined) return [];
   const useless = ['backup-every', 'backup-keep'].map(labelOf).filter((one) => one !== undefined);
@@ -394,8 +438,9 @@ function backupProblems(labelOf: (name: string) => string | undefined): string[]
 }
 
 /**
- * Whether the others would find this member where it listens. Such a configuration starts, and waits for them for ever; but something may
- * forward to it, so it is no error of a single setting. `isMeant`: somebody said where to listen.
+ * Returns a warning if the other members could not reach this member at the address that it listens
+ * on. Such a member starts and then waits for its peers forever. It is not a configuration error,
+ * because a proxy may forward the traffic. `isListenExplicit` is true if the operator set `listen`.
  */
 export function reachProblem(
   { name, initialMembers, joinVia, doors }: MemberOptions,
@@ -426,7 +471,10 @@ export function reachProblem(
   );
 }
 
-/** It got a new address, and one of the two settings that say so still has the old one. */
+/**
+ * Detects a member whose IP address changed while only one of `listen` and `initial-members` was
+ * updated.
+ */
 function movedProblem(
   { name, peerAddress }: InitialMember,
   { listen: listenAddress, address }: DoorPlace,
@@ -442,10 +490,16 @@ function movedProblem(
   );
 }
 
-/** It may lead anywhere. */
+/**
+ * Returns whether a host is a DNS name, which may resolve to any address, as opposed to an IP
+ * address.
+ */
 const isName = (host: string): boolean => isIP(host) === 0;
 
-/** The same for every way to write an IPv6 address. */
+/**
+ * Returns the canonical form of an IP address, so that different notations of one IPv6 address
+ * compare equal.
+ */
 const spelled = (ip: string): string => new URL(`http://${formatHostPort(ip, 1)}`).hostname;
 
 function newcomerProblem(via: readonly string[], address: string): string | undefined {

@@ -1,7 +1,7 @@
 /**
- * Where a member's settings come from: flags override the environment, which overrides the file, which overrides the
- * defaults, each setting by itself. Brings texts to values as far as their form goes; what they may be is judged by
- * the server's schema.
+ * Merges a member's settings from their sources. For each setting, the precedence is flag,
+ * environment, config file, default. Strings are converted to numbers or booleans where they have
+ * that form; validation is left to the settings schema.
  */
 import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
 import type { FileSettings } from './file.js';
@@ -16,7 +16,10 @@ import {
   variableOf,
 } from './settings.js';
 
-/** As commander gives them: settings in its spelling, every value still text but the switches. */
+/**
+ * The flags of `serve` as commander parses them: camelCase names, with string values except for
+ * boolean flags.
+ */
 export interface ServeFlags {
   readonly config?: string | undefined;
   readonly [flag: string]: string | boolean | undefined;
@@ -26,7 +29,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 const CONFIG_VARIABLE = 'ROLLCALL_CONFIG';
 const PREFIX = 'ROLLCALL_';
-/** Names that something else has a use for. */
+/** ROLLCALL_* environment variables that are valid but are not member settings. */
 const OTHER_VARIABLES = [
   CONFIG_VARIABLE,
   'ROLLCALL_ENDPOINTS',
@@ -41,7 +44,7 @@ const OTHER_VARIABLES = [
 
 export interface ReadSettings {
   readonly parsed: ParsedOptions;
-  /** For each setting that was given: what it is called there. */
+  /** The source label (flag, variable or file position) of each setting that was given. */
   readonly sources: Readonly<Record<string, string | undefined>>;
 }
 
@@ -58,7 +61,8 @@ export async function readSettings(
   ) as GivenSettings;
   const parsed = parseSettings(given);
   const problems = [...file.problems, ...nearVariables(environment)];
-  // Of a file that could not be read it is not known what it would have given.
+  // If the config file could not be read, omit the other validation errors, because the file may
+  // have supplied the missing settings.
   const isUnread = file.problems.length > 0 && Object.keys(file.given).length === 0;
   if (problems.length > 0 && !parsed.ok && !isUnread) problems.push(...parsed.problems);
   return {
@@ -69,7 +73,7 @@ export async function readSettings(
 
 async function readFile(path: string | undefined): Promise<FileSettings> {
   if (path === undefined) return { given: {}, problems: [] };
-  // Only who has a file pays for the parser.
+  // Load the YAML parser only when there is a config file.
   const { readSettingsFile } = await import('./file.js');
   return readSettingsFile(path);
 }
@@ -85,12 +89,18 @@ function fromVariable(name: string, environment: Environment): GivenSetting | un
   return text === undefined ? undefined : { value: typed(name, text), label };
 }
 
-/** An empty variable is as good as none: container files often pass it on so. */
+/**
+ * Treats an empty environment variable as unset, because container manifests often pass unset
+ * variables as empty strings.
+ */
 function textOf(text: string | undefined): string | undefined {
   return text === '' ? undefined : text;
 }
 
-/** What does not look like its type stays text, and is refused as such. */
+/**
+ * Converts a string to the setting's type. A value that does not have the right form stays a
+ * string, and the schema then rejects it.
+ */
 function typed(name: string, value: string | boolean): unknown {
   const type = typeOf(name);
   if (type === 'number' && typeof value === 'string' && /^\d{1,9}$/.test(value)) {
@@ -100,7 +110,11 @@ function typed(name: string, value: string | boolean): unknown {
   return value;
 }
 
-/** A misspelt variable would be passed over in silence; what is not near may belong to something else. */
+/**
+ * Reports ROLLCALL_* variables that look like misspelled settings, which would otherwise be
+ * silently ignored. Other unknown variables are allowed, because they may belong to another
+ * program.
+ */
 function nearVariables(environment: Environment): string[] {
   const known = [...SETTING_NAMES.map(variableOf), ...OTHER_VARIABLES];
   return Object.keys(environment)

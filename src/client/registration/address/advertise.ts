@@ -1,13 +1,13 @@
 /**
- * Where callers reach a server that is behind a translated port or address, as containers are: HOST:PORT, or a port alone. Pure; the
- * one reader of it for the SDK and the command line.
+ * Parses the `advertise` option: the HOST:PORT, or just the port, at which clients reach a server
+ * behind NAT or a container port mapping. Shared by the SDK and the CLI.
  */
 
 import { addressProblem } from '../../../codec/instance-address.js';
 import { hostOf, isPort, PORT_MAX } from '../../../lib/net/address.js';
 
 export interface Advertised {
-  /** undefined: that of the server. */
+  /** The advertised host, or undefined to use the server's own address. */
   readonly address?: string | undefined;
   readonly port: number;
 }
@@ -15,7 +15,7 @@ export interface Advertised {
 const PORT = /^\d{1,5}$/;
 const BARE_IPV6 = /^[\da-f.]*:[\da-f:.]*$/i;
 
-/** The place, or why it is none. */
+/** Parses an advertised address. Returns an error message if it is invalid. */
 export function advertisedPlace(said: string | number): Advertised | string {
   const text = String(said);
   const colon = text.lastIndexOf(':');

@@ -1,7 +1,6 @@
 /**
- * Where this process is, as seen by its cluster: the one place that finds the address of a registration, for
- * whoever registers. Asks the cluster who its members are, because one on this machine says nothing of where
- * callers are.
+ * Detects the address to register for a server, based on how this host reaches the cluster. It
+ * considers all members, because a member on the same host says nothing about where clients are.
  */
 
 import type { Cancel, Time } from '../../../lib/environment.js';
@@ -12,9 +11,9 @@ import type { CallOptions, ClientLogger, ClientState } from '../../types.js';
 import type { Machine } from './interfaces.js';
 
 export interface Cluster {
-  /** HOST:PORT of who answered. */
+  /** Address of the responding member, as HOST:PORT. */
   readonly endpoint: string;
-  /** HOST:PORT of all members, as they tell clients. */
+  /** Advertised client addresses of all members, as HOST:PORT. */
   readonly members: readonly string[];
 }
 
@@ -29,19 +28,22 @@ export class Whereabouts {
     this.#machine = machine;
   }
 
-  /** For a server that listens on `bound`. INVALID_ARGUMENT when others could not reach it. */
+  /**
+   * Chooses the address for a server that listens on `boundAddress`. Throws INVALID_ARGUMENT if
+   * other hosts could not reach it.
+   */
   async find(bound: string | undefined, options: CallOptions): Promise<Chosen> {
     const choice = choose(bound, await this.#look(options));
     if ('problem' in choice) throw new RollcallError('INVALID_ARGUMENT', choice.problem);
     return choice;
   }
 
-  /** A member on another machine, if there is one. */
+  /** Returns the address of a member on another host, if there is one. */
   async memberElsewhere(options: CallOptions): Promise<string | undefined> {
     return (await this.#look(options)).elsewhere[0];
   }
 
-  /** Whether an address that was chosen is still one of this machine. */
+  /** Returns true if the address still belongs to this host. */
   isOurs(address: string): boolean {
     return isLoopback(address) || this.#machine.addresses().includes(address);
   }
@@ -50,7 +52,8 @@ export class Whereabouts {
     const { endpoint, members } = await this.#ask(options);
     const own = this.#machine.addresses();
     const first = await this.#wayTo(endpoint);
-    // Who answers from elsewhere says enough: names of others may take long to be looked up in vain.
+    // If the responding member is remote, its route is enough. Skip the others, whose DNS lookups
+    // may be slow or fail.
     const asked = first.isElsewhere ? [] : members;
     const others = asked.filter((member) => member !== '' && member !== endpoint);
     const found = [first, ...(await Promise.all(others.map((member) => this.#wayTo(member))))];
@@ -66,39 +69,40 @@ export class Whereabouts {
   }
 }
 
-/** The way from this machine to a member. */
+/** A network route from this host to a member. */
 interface Route {
-  /** HOST:PORT. */
+  /** Address of the member, as HOST:PORT. */
   readonly member: string;
-  /** The address of this machine at its beginning. */
+  /** The local source address of the route. */
   readonly from: string;
 }
 
 export interface Surroundings {
-  /** The member that answers first. */
+  /** Routes to the members, starting with those to the responding member. */
   readonly routes: readonly Route[];
-  /** HOST:PORT of the members that are not known to run on this machine. */
+  /** Addresses (HOST:PORT) of the members that are not known to run on this host. */
   readonly elsewhere: readonly string[];
-  /** Of this machine's interfaces, loopback excluded. */
+  /** Addresses of this host's network interfaces, excluding loopback. */
   readonly own: readonly string[];
 }
 
 export interface Chosen {
   readonly address: string;
-  /** Goes on "because …". */
+  /** Why the address was chosen, phrased to follow "because". */
   readonly why: string;
-  /** No member was found that says so. */
+  /** True if no route to a member confirms this address. */
   readonly isGuess?: boolean;
 }
 
-/** Nobody elsewhere would reach the server. */
+/** The result if other hosts could not reach the server. */
 type Unreachable = { readonly problem: string };
 
 const REMEDY = 'or set option address to the one by which others reach it';
 
 /**
- * Which address of this machine others are told: pure. Who shares a cluster with a server is taken to reach it as the cluster does.
- * `bound`: what the server listens on; undefined: nobody knows.
+ * Chooses which of this host's addresses to advertise, assuming that clients reach the server over
+ * the same network as the cluster. `boundAddress` is the server's listen address, or undefined if
+ * unknown.
  */
 export function choose(bound: string | undefined, around: Surroundings): Chosen | Unreachable {
   if (bound === undefined || isWildcard(bound)) return chooseAny(bound, around);
@@ -140,7 +144,10 @@ function onLoopback(bound: string, { elsewhere: [away] }: Surroundings): Chosen 
   return { problem: `${text} runs on another machine: listen on 0.0.0.0, ${REMEDY}` };
 }
 
-/** A server on 0.0.0.0 takes no IPv6; one on :: usually takes both. */
+/**
+ * Returns true if the server accepts connections on this address family. One bound to 0.0.0.0 does
+ * not accept IPv6; one bound to :: usually accepts both.
+ */
 function isServed(address: string, bound: string | undefined): boolean {
   return bound !== '0.0.0.0' || !address.includes(':');
 }
@@ -149,28 +156,32 @@ interface AddressTerms {
   readonly whereabouts: Whereabouts;
   readonly time: Time;
   readonly log: ClientLogger;
-  /** Of the client's connections. */
+  /** The connection state of the client. */
   readonly links: StateCell<ClientState>;
-  /** What the server listens on, if that is known. */
+  /** The server's listen address, if known. */
   readonly bound: string | undefined;
 }
 
-/** Looking at this machine's interfaces takes microseconds. */
+/** Interval for checking the local interfaces, which takes only microseconds. */
 const LOOK_MS = 5_000;
-/** Asking the cluster is for its members to answer. */
+/**
+ * Minimum interval between periodic re-detections of an uncertain address. It is longer because
+ * each one sends an RPC to the cluster.
+ */
 const ASK_MS = 60_000;
 const ANSWER_MS_MAX = 2_000;
 
 /**
- * The address of one registration that the SDK chose itself. It stays while this machine has it. When the machine
- * has it no longer (DHCP, a VPN, a restored image), or when it is of this machine alone and the cluster may have
- * grown beyond, it is looked for again: whenever the client has connected anew, and by itself every few seconds.
+ * The auto-detected address of one registration. It is kept while the host has it. It is detected
+ * again if the host loses it (DHCP, VPN, restored image), or if it is a guess or a loopback address
+ * and the cluster may have grown beyond this host. This is checked on every reconnect and every few
+ * seconds.
  */
 export class ChosenAddress {
   readonly #terms: AddressTerms;
   #chosen: Chosen;
   #askedAtMs: number;
-  /** Said in the log, once. */
+  /** The most recently logged error message, to avoid logging it repeatedly. */
   #trouble = '';
 
   constructor(terms: AddressTerms, chosen: Chosen) {
@@ -183,7 +194,10 @@ export class ChosenAddress {
     return this.#chosen.why;
   }
 
-  /** The address that holds now; the former one when nobody can tell. */
+  /**
+   * Returns the address, detecting it again if necessary. Keeps the previous address if detection
+   * fails or can only guess.
+   */
   async look(): Promise<string> {
     const { whereabouts, bound, time } = this.#terms;
     if (!this.#isLost && !this.#isUncertain) return this.#chosen.address;
@@ -197,7 +211,7 @@ export class ChosenAddress {
     return this.#chosen.address;
   }
 
-  /** `due` is called whenever it is time to look. */
+  /** Calls `onCheckDue` whenever the address should be checked again. */
   follow(due: () => void): Disposable {
     const { time, links } = this.#terms;
     let cancel: Cancel;
@@ -225,7 +239,10 @@ export class ChosenAddress {
     return this.#chosen.isGuess === true || isLoopback(this.#chosen.address);
   }
 
-  /** The server cannot be reached by others any more; whether it can again is asked again. */
+  /**
+   * Logs a warning, once per message, if other hosts can no longer reach the server. Detection is
+   * retried later.
+   */
   #say(error: unknown): void {
     if (!isRollcallError(error, 'INVALID_ARGUMENT') || error.message === this.#trouble) return;
     this.#trouble = error.message;

@@ -1,4 +1,7 @@
-/** What the operating system says of this machine's addresses, and of its way to others. Nothing is sent to them. */
+/**
+ * Queries the operating system for this host's addresses and its routes to other hosts. No packets
+ * are sent to those hosts.
+ */
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -6,22 +9,25 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isLoopback, parseHostPort } from '../../../lib/net/address.js';
 
-/** The way from this machine to an address. */
+/** A network route from this host to a destination address. */
 export interface Way {
-  /** The address of this machine at its beginning. */
+  /** The local source address of the route. */
   readonly from: string;
-  /** It leads nowhere else. */
+  /** True if the destination is this host itself. */
   readonly isHere: boolean;
 }
 
 export interface Machine {
-  /** Of its interfaces, loopback excluded. */
+  /** Returns the addresses of this host's network interfaces, excluding loopback. */
   addresses(): readonly string[];
-  /** One for each address that the name in HOST:PORT stands for and that can be reached. */
+  /** Returns one route for each reachable address that the endpoint's host name resolves to. */
   waysTo(endpoint: string): Promise<readonly Way[]>;
 }
 
-/** A name that takes longer is looked up in vain: registering does not wait for it. */
+/**
+ * Timeout for a DNS lookup. A slower lookup counts as failed, so that it does not delay
+ * registration.
+ */
 const NAME_MS_MAX = 1_000;
 
 export const thisMachine: Machine = {
@@ -50,7 +56,10 @@ async function addressesOf(host: string): Promise<readonly string[]> {
   return found.map(({ address }) => address);
 }
 
-/** A connected datagram socket knows its own address. */
+/**
+ * Returns the local source address for a destination by connecting a UDP socket, which sends no
+ * packets.
+ */
 function sourceOf(address: string, port: number): Promise<string | undefined> {
   const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
   return new Promise<string | undefined>((resolve) => {

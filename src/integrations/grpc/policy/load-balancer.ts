@@ -1,8 +1,10 @@
 /**
- * The balancing policy `rollcall` of grpc-js: a connection to each instance that the view calls, kept open, and the view's own
- * balancing over those that are there. A change of the list leaves the connections of those that stay alone. Of a service that has
- * nobody every call fails with a text of ours: with an empty list policies of grpc-js keep calls waiting, and given an error they keep
- * the addresses of before.
+ * The `rollcall` load-balancing policy for grpc-js. It keeps a connection to each instance that the
+ * view calls, and lets the view's load balancer pick among the connected ones. A list change does
+ * not affect the connections of remaining instances.
+ *
+ * If a service has no instances, calls fail with a clear message. The built-in policies would queue
+ * calls on an empty list, or keep the old addresses on a resolver error.
  */
 import type { ChannelOptions, experimental } from '@grpc/grpc-js';
 import { limitIn } from '../../../model/error-classification.js';
@@ -14,7 +16,10 @@ export const ROLL_POLICY = 'rollcall';
 
 type RollTerms = PolicyTerms | { readonly unavailable: string };
 
-/** Handed over as it is: a config never leaves the process. */
+/**
+ * The policy's config. It is passed by reference and never serialized, because it does not leave
+ * the process.
+ */
 class RollConfig implements experimental.TypedLoadBalancingConfig {
   readonly terms: RollTerms;
 
@@ -37,15 +42,17 @@ class RollConfig implements experimental.TypedLoadBalancingConfig {
 
 interface Listed extends Leaf {
   readonly claim: string;
-  /** While it cannot be connected to: another has its place in the subset. */
+  /**
+   * Set while the instance is unreachable, so that another instance takes its slot in the subset.
+   */
   avoided?: Disposable | undefined;
   exitIdle(): void;
   destroy(): void;
 }
 
-/** As the resolver told it last, if there was anybody. */
+/** The most recent non-empty resolver result. */
 interface Told {
-  /** By the instance's id. */
+  /** The endpoints, by instance ID. */
   readonly endpoints: ReadonlyMap<string, ServiceEndpoint>;
   readonly options: ChannelOptions;
   readonly note: string;
@@ -53,7 +60,7 @@ interface Told {
 
 type Endpoints = { readonly ok: true; readonly value: ServiceEndpoint[] } | ServiceEndpoint[];
 
-/** One channel's. */
+/** The load balancer of one channel. */
 class RollPolicy implements experimental.LoadBalancer {
   readonly #grpc: GrpcJs;
   readonly #channel: experimental.ChannelControlHelper;
@@ -62,7 +69,10 @@ class RollPolicy implements experimental.LoadBalancer {
   #told: Told | undefined;
   #picker: RollPicker | undefined;
   #lastError = '';
-  /** Several leaves change together: it is told once. */
+  /**
+   * True while several leaves are being updated, so that the channel's state is published only
+   * once.
+   */
   #isChanging = false;
 
   constructor(grpc: GrpcJs, channel: experimental.ChannelControlHelper) {
@@ -71,7 +81,8 @@ class RollPolicy implements experimental.LoadBalancer {
     this.#ofLeaves = grpc.experimental.createChildChannelControlHelper(channel, {
       createSubchannel: (address, options) => {
         const connection = channel.createSubchannel(address, options);
-        // Who is on the roll anew is there: nothing is left to wait for after failures of its predecessor.
+        // A newly registered instance is up, so skip any backoff left from failures of its
+        // predecessor at this address.
         connection.getRealSubchannel().resetBackoff();
         return whileWanted(grpc, connection);
       },
@@ -82,7 +93,9 @@ class RollPolicy implements experimental.LoadBalancer {
     });
   }
 
-  /** grpc-js hands the list over bare up to 1.13, and wrapped after. */
+  /**
+   * Applies a resolver result. grpc-js passes a plain array up to 1.13 and a wrapped one from 1.14.
+   */
   updateAddressList(
     list: Endpoints | object,
     config: experimental.TypedLoadBalancingConfig,
@@ -99,7 +112,7 @@ class RollPolicy implements experimental.LoadBalancer {
     this.#told = { endpoints, options, note: note ?? '' };
     this.#picker ??= new RollPicker(this.#grpc, terms, {
       leaves: this.#leaves,
-      // Not within the pick that finds out.
+      // Defer the refresh, so that it does not run inside the pick that detected the subset change.
       onSubset: () => queueMicrotask(() => this.#refresh()),
     });
     this.#picker.terms = terms;
@@ -119,7 +132,10 @@ class RollPolicy implements experimental.LoadBalancer {
     return ROLL_POLICY;
   }
 
-  /** To those that the view calls, until nobody is left who cannot be connected to and holds a place. */
+  /**
+   * Connects to the instances that the view calls, and repeats until no unreachable instance
+   * occupies a subset slot.
+   */
   #adjust(): void {
     do this.#connect();
     while (this.#heedFailures());
@@ -130,7 +146,7 @@ class RollPolicy implements experimental.LoadBalancer {
     const wanted = this.#wanted();
     for (const endpoint of wanted) this.#list(endpoint, options, note);
     const ids = new Set(wanted.map(({ instance }) => instance.id));
-    // Who was called before goes when his successors are connected.
+    // Keep the connections to previous subset members until their replacements are connected.
     const isWaiting = wanted.some(({ instance }) =>
       this.#isPending(this.#leaves.get(instance.id)!),
     );
@@ -141,7 +157,10 @@ class RollPolicy implements experimental.LoadBalancer {
     });
   }
 
-  /** With a subset its members, and those that would be if they could be connected to. */
+  /**
+   * Returns the endpoints to connect to: all of them or, with subsetting, the subset plus its
+   * unreachable former members.
+   */
   #wanted(): readonly ServiceEndpoint[] {
     const { endpoints } = this.#told!;
     const { subset } = this.#picker!.terms.view;
@@ -157,7 +176,10 @@ class RollPolicy implements experimental.LoadBalancer {
     return state !== READY && state !== TRANSIENT_FAILURE;
   }
 
-  /** Whether somebody else is called from now on, since one cannot be connected to, or can again. */
+  /**
+   * Makes the view avoid unreachable instances and readmit recovered ones. Returns true if that
+   * changed anything.
+   */
   #heedFailures(): boolean {
     const { view } = this.#picker!.terms;
     const isSubset = view.subset !== undefined;

@@ -1,7 +1,7 @@
 /**
- * Who takes a call, by the view's own balancing: its policy, ejection, breakers and zones. What becomes of the call is
- * told to the view. Invariant: who has no connection is picked only when nobody else may be, and a retry goes to
- * another instance while there is one.
+ * The grpc-js picker, which delegates to the view's load balancing (policy, ejection, circuit
+ * breakers, zones) and reports each call's result back. Invariant: an unconnected instance is
+ * picked only if no other is eligible, and a retry goes to a different instance if there is one.
  */
 
 import type { experimental, Metadata } from '@grpc/grpc-js';
@@ -15,15 +15,15 @@ import type { GrpcJs } from '../shared-discovery.js';
 type PickArgs = experimental.PickArgs;
 type PickResult = experimental.PickResult;
 
-/** What a channel balances by. */
+/** The discovery view and callbacks that a channel uses for load balancing. */
 export interface PolicyTerms {
   readonly view: api.Discovery;
   readonly pick: (metadata: Metadata) => api.PickOptions;
-  /** Which statuses count against an instance. */
+  /** Returns whether a status code counts as a failure of the instance. */
   readonly isFailure: ((code: number) => boolean) | undefined;
 }
 
-/** A connection to one instance, or the attempt to have one. */
+/** A child load balancer that manages the connection to one instance. */
 export type Leaf = Pick<experimental.LeafLoadBalancer, 'getPicker' | 'getConnectivityState'>;
 
 const NONE: readonly string[] = [];
@@ -31,20 +31,23 @@ const NONE: readonly string[] = [];
 export class RollPicker implements experimental.Picker {
   terms: PolicyTerms;
   readonly #grpc: GrpcJs;
-  /** By the instance's id; changes while the picker is in use. */
+  /** The leaves by instance ID. The load balancer mutates this map while the picker is in use. */
   readonly #leaves: ReadonlyMap<string, Leaf>;
   readonly #onSubset: () => void;
   readonly #unbegun = new Unbegun();
-  /** By the object that grpc-js makes for each call and hands over at each of its attempts. */
+  /**
+   * IDs of the instances that each call has tried, keyed by the object that grpc-js passes to every
+   * attempt of that call.
+   */
   readonly #triedBy = new WeakMap<object, readonly string[]>();
-  /** The view's, when it was last looked who of them is connected. */
+  /** The view's instance list at the time the connection states were last scanned. */
   #instances: readonly api.Instance[] | undefined;
   #subset: readonly api.Instance[] | undefined;
-  /** Ids of those that are not. */
+  /** IDs of the instances that are not connected. */
   #away = NONE;
   #connected = 0;
 
-  /** `onSubset`: the view calls others than before. */
+  /** `onSubsetChange` is called when the view's subset has changed. */
   constructor(
     grpc: GrpcJs,
     terms: PolicyTerms,
@@ -56,7 +59,7 @@ export class RollPicker implements experimental.Picker {
     this.#onSubset = host.onSubset;
   }
 
-  /** Somebody was connected, or is no longer. */
+  /** Invalidates the cached connection states after a leaf has connected or disconnected. */
   connectionsChanged(): void {
     this.#instances = undefined;
   }
@@ -76,7 +79,7 @@ export class RollPicker implements experimental.Picker {
     }
   }
 
-  /** undefined: of those that are connected the view lets none be picked. */
+  /** Picks a connected instance, or returns undefined if the view allows none of them. */
   #acquire(options: api.PickOptions, call: object): api.PickHandle | undefined {
     this.#look();
     const tried = this.#triedBy.get(call) ?? NONE;
@@ -85,7 +88,8 @@ export class RollPicker implements experimental.Picker {
     try {
       const ask = (attempt: number) => this.terms.view.acquire({ ...options, exclude, attempt });
       let picked = ask(tried.length + 1);
-      // A retry prefers whoever is known to be well, also beyond the subset.
+      // A retry prefers healthy instances, even unconnected ones outside the subset. In that case,
+      // pick again as a first attempt.
       if (tried.length > 0 && !this.#isConnected(this.#leaves.get(picked.instance.id))) {
         picked[Symbol.dispose]();
         picked = ask(1);
@@ -115,7 +119,10 @@ export class RollPicker implements experimental.Picker {
     return leaf?.getConnectivityState() === this.#grpc.connectivityState.READY;
   }
 
-  /** The view would take somebody who is not connected: nobody of the subset is, or those who are have their fill. */
+  /**
+   * Handles a pick of an unconnected instance. That happens if no subset member is connected, or
+   * all connected ones are at their limits.
+   */
   #beyondSubset(options: api.PickOptions): Leaf {
     if (this.#away.length === this.#subset?.length) return this.#leafFor(options);
     const text = 'every connected instance has reached its limit of requests, or is being probed';
@@ -123,9 +130,10 @@ export class RollPicker implements experimental.Picker {
   }
 
   /**
-   * The view may be ahead of this channel's list, by a moment or until nobody's being there is confirmed: until then
-   * anybody who is connected does. Who wants somebody in particular waits for a connection to that one, and so does everybody
-   * while two versions share the users.
+   * Chooses a leaf when the view offers no connected instance. The view can be ahead of the
+   * channel's list, briefly or until an empty list is confirmed, and any connected instance will do
+   * until then. A call with pick options, or any call during a traffic split, waits for the view's
+   * choice to connect.
    */
   #leafFor(options: api.PickOptions): Leaf {
     const isWhole = splitOf(this.terms.view.settings) === undefined;
@@ -136,7 +144,10 @@ export class RollPicker implements experimental.Picker {
     throw new Error('whoever may be picked is not on the list of the channel');
   }
 
-  /** A connected instance that is an endpoint, or that the view no longer lists. */
+  /**
+   * Returns a connected leaf whose instance is a routable endpoint or is no longer listed by the
+   * view.
+   */
   #anyConnected(): Leaf | undefined {
     const { instances } = this.terms.view;
     const withheld = new Set(instances.map(({ id }) => id));
@@ -156,14 +167,17 @@ export class RollPicker implements experimental.Picker {
         try {
           picked.report(resultOfGrpcStatus(code, isFailure));
         } finally {
-          // The caller's own judge may have thrown.
+          // End the pick even if the application's `isFailure` callback threw.
           picked[Symbol.dispose]();
         }
       },
     } as PickResult;
   }
 
-  /** At once, also for a call that would wait for a connection: there are some. */
+  /**
+   * Fails the call immediately, even with wait-for-ready, because connections exist and waiting
+   * would not help.
+   */
   #refusal(details: string): PickResult {
     const { experimental, Metadata, status } = this.#grpc;
     return {
@@ -176,15 +190,19 @@ export class RollPicker implements experimental.Picker {
   }
 }
 
-/** Credentials of a call may take a while. */
+/**
+ * Maximum time between a pick and the start of its call. Fetching call credentials can take a
+ * while.
+ */
 const BEGIN_MS_MAX = 10_000;
 
 /**
- * Picks that grpc-js has not begun a call on. It may never: the call was cancelled first, or the connection was lost
- * between the two, and nobody says so. Invariant: none of them counts as a call under way for longer than its time.
+ * Tracks picks whose call grpc-js has not started yet. It may never start, without any
+ * notification, if the call is cancelled or the connection is lost first. Invariant: such a pick
+ * counts as in flight only until its timeout.
  */
 export class Unbegun {
-  /** When they were picked, in that order. */
+  /** Time of each pick, in insertion order. */
   readonly #sinceMs = new Map<api.PickHandle, number>();
   readonly #nowMs: () => number;
 
@@ -192,7 +210,10 @@ export class Unbegun {
     this.#nowMs = nowMs;
   }
 
-  /** At each pick: there is no other moment at which they matter. */
+  /**
+   * Adds a pick and releases the expired ones. Expiry is lazy, because stale picks only affect
+   * later picks.
+   */
   add(picked: api.PickHandle): void {
     const nowMs = this.#nowMs();
     for (const [each, sinceMs] of this.#sinceMs) {

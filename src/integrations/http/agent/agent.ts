@@ -1,7 +1,7 @@
 /**
- * An Agent for `node:http` and `node:https` that picks an instance for each request and keeps sockets per
- * instance. Sockets of an instance that left, drains or changed its role are closed as soon as they are
- * idle. It sends nothing twice: a request belongs to its caller, who may use `run` around it.
+ * An Agent for `node:http` and `node:https` that picks an instance for each request and pools
+ * sockets per instance. Sockets to an instance that left, is draining or changed its role are
+ * closed once idle. It never retries a request; wrap the request in `Discovery.run` for that.
  */
 import { errorMonitor } from 'node:events';
 import {
@@ -24,28 +24,42 @@ import {
 } from '../../../model/error-classification.js';
 import { httpAddressOf, isOpenFor, locationFor, relocated, stayOf } from '../address.js';
 
-/** Of an agent: those of `http.Agent`, and what TLS needs where instances speak it. */
+/**
+ * Options for `createAgent`: those of `http.Agent`, plus TLS options for instances that use HTTPS.
+ */
 export interface AgentOptions extends BaseOptions, Pick<ConnectionOptions, 'ca' | 'cert' | 'key'> {
-  /** What to pick by: a key, a role, tags. */
+  /** Derives the pick options (affinity key, role, tags) from a request. */
   readonly pick?: ((request: ClientRequest) => api.PickOptions) | undefined;
-  /** Which answers count against an instance; default: 500 and above. */
+  /** Returns whether a status code counts as a failure of the instance. Default: 500 and above. */
   readonly isFailure?: ((statusCode: number) => boolean) | undefined;
 }
 
-/** What Node hands from the request to the socket, and what is added here. */
+/**
+ * The connection options that Node.js passes from a request to its socket, with this agent's
+ * additions.
+ */
 interface SocketTerms extends ConnectionOptions {
   readonly stay?: string;
   readonly isSecure?: boolean;
 }
 
-/** Parts of Node's that its types leave out; `https.Agent` is built on the same. */
+/**
+ * Methods of `http.Agent` that are missing from its type definitions. `https.Agent` relies on them
+ * too.
+ */
 interface NodeAgent {
   addRequest(request: ClientRequest, options: SocketTerms): void;
 }
 
-/** An Agent over a service. Destroying it closes its sockets, not the view it was given. */
+/**
+ * An HTTP Agent that load-balances requests over a service. Destroying it closes its sockets but
+ * not its discovery view.
+ */
 export class ServiceAgent extends Agent implements NodeAgent {
-  /** Unset, as for no other Agent: then `http.request` and `https.request` both take it. */
+  /**
+   * Left undefined, unlike in other Agents, so that both `http.request` and `https.request` accept
+   * this one.
+   */
   readonly protocol = undefined;
   readonly #discovery: api.Discovery;
   readonly #pick: (request: ClientRequest) => api.PickOptions;
@@ -63,7 +77,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
     this.#subscription = discovery.subscribe((set) => this.#onSet(set));
   }
 
-  /** Called by Node as a request is made. */
+  /** Called by Node.js for each new request. */
   addRequest(request: ClientRequest, options: SocketTerms): void {
     const isSecure = request.protocol === 'https:';
     if (this.#elsewhere.has(options)) return this.#send(request, { ...options, isSecure });
@@ -74,7 +88,9 @@ export class ServiceAgent extends Agent implements NodeAgent {
     );
   }
 
-  /** Sockets are shared within one stay of one instance only. */
+  /**
+   * Returns the socket pool name. Sockets are shared only within one registration of one instance.
+   */
   override getName(options: SocketTerms = {}): string {
     return `${super.getName(options as never)}:${options.stay ?? ''}`;
   }
@@ -88,7 +104,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
 
   override keepSocketAlive(socket: Duplex): boolean {
     const isKept = this.#stays.has(this.#stayOf.get(socket) ?? '');
-    // The base says nothing where its types promise a boolean.
+    // The base method may return undefined although its type says boolean, so compare with false.
     return isKept && super.keepSocketAlive(socket as never) !== (false as never);
   }
 
@@ -131,11 +147,13 @@ export class ServiceAgent extends Agent implements NodeAgent {
 }
 
 /**
- * For requests of `node:http` and `node:https`, and libraries that take an Agent. The host of the URL is of no
- * account, unless an instance has redirected its caller there.
+ * Creates a load-balancing Agent for `node:http`, `node:https` and libraries that accept an Agent.
+ * The host in a request's URL is ignored, unless an instance has redirected the caller to that
+ * host.
  *
+ * @example
  * ```ts
- * http.get('http://orders/today', { agent: createAgent(roll.discover('orders')) });
+ * http.get('http://orders/today', { agent: createAgent(client.discover('orders')) });
  * ```
  */
 export function createAgent(discovery: api.Discovery, options: AgentOptions = {}): ServiceAgent {
@@ -150,7 +168,10 @@ function termsFor(instance: api.Instance): SocketTerms {
   return { host: address, port, stay: stayOf(instance), isSecure, ...tls };
 }
 
-/** The host that the caller named is the service's; the instance is told its own. */
+/**
+ * Points a request at an instance by prepending its base path and replacing the service name in the
+ * Host header. Returns an error message if that is not possible.
+ */
 function direct(request: ClientRequest, instance: api.Instance, named: string): string | undefined {
   const { authority, base } = httpAddressOf(instance);
   const problem = 'an instance with a base path needs headers as an object, not as a list';
@@ -162,7 +183,7 @@ function direct(request: ClientRequest, instance: api.Instance, named: string): 
   return undefined;
 }
 
-/** As Node does when it has no socket for a request. */
+/** Fails a request in the same way as Node.js does when it cannot create a socket. */
 function refuse(request: ClientRequest, error: Error): void {
   const node = request as unknown as { onSocket(socket: undefined, error: Error): void };
   node.onSocket(undefined, error);
@@ -174,8 +195,9 @@ interface Named {
 }
 
 /**
- * Redirects of requests over an Agent. Whoever follows one (axios, got, follow-redirects) asks the same Agent again, for
- * which the host of a URL is of no account: so it must remember the hosts to which a service has sent its callers.
+ * Remembers the external hosts that a service has redirected to. Libraries that follow redirects
+ * (axios, got, follow-redirects) reuse the same Agent, which would otherwise ignore the new host
+ * and send the request back to the service.
  */
 class Elsewhere {
   readonly #hosts = new Recent<string, true>(REDIRECT_HOSTS_MAX);
@@ -184,7 +206,10 @@ class Elsewhere {
     return this.#hosts.get(keyOf(named)) === true;
   }
 
-  /** Before the caller hears of the answer. `named`: by the caller, who means the service with it. */
+  /**
+   * Rewrites the response's Location header before the caller sees it, and records an external
+   * host. `requested` is the host that the caller used for the service.
+   */
   follow(request: ClientRequest, named: Named, instance: api.Instance): void {
     const place = httpAddressOf(instance);
     const path = `${place.base}${request.path}`;
@@ -204,7 +229,7 @@ function keyOf({ host = '', port = '' }: Named): string {
   return `${host.replace(/^\[|\]$/g, '').toLowerCase()} ${port}`;
 }
 
-/** Undefined: it is a path of the service. */
+/** Returns the host key of an absolute URL, or undefined for a path within the service. */
 function hostOf(location: string): string | undefined {
   if (!URL.canParse(location)) return undefined;
   const { protocol, hostname, port } = new URL(location);
@@ -212,8 +237,8 @@ function hostOf(location: string): string | undefined {
 }
 
 /**
- * What becomes of a request of `node:http`, told to the pick it was made for, once. Listening changes nothing
- * for its caller: an answer that nobody takes is read past, an error that nobody handles is still thrown.
+ * Reports the result of a `node:http` request to its pick, exactly once. The listeners do not
+ * change behavior: an unhandled response is still drained, and an unhandled error is still thrown.
  */
 function reportAtEnd(
   request: ClientRequest,
@@ -238,10 +263,11 @@ function reportAtEnd(
   request.once('timeout', () => {
     isLate = true;
   });
-  // Before its caller hears of it, who may ask again at once.
+  // Use errorMonitor to report before the caller's handler runs, because it may retry immediately.
   request.once(errorMonitor, (error) => {
     nameLimit(error);
-    // Only its caller destroys a request before it has failed, and a caller who waited in vain has a reason.
+    // A request that was destroyed before it failed was cancelled by its caller, unless that was
+    // due to a timeout.
     const isLeft = request.destroyed && !isLate && !wasLate(error);
     report(isLeft ? 'cancelled' : resultOf(error));
   });
@@ -249,14 +275,17 @@ function reportAtEnd(
     try {
       report(judge(answer, isFailure));
     } catch (error) {
-      // The caller's own judge has thrown.
+      // The application's `isFailure` callback threw. End the pick and rethrow.
       report('cancelled');
       throw error;
     }
   });
 }
 
-/** No answer and no error: it was upgraded. An answer that broke off by itself has an error. */
+/**
+ * Classifies a closed request. No response and no error means a protocol upgrade. An incomplete
+ * response counts as a failure only if it has an error; otherwise the caller cancelled it.
+ */
 function judge(
   answer: IncomingMessage | undefined,
   isFailure: AgentOptions['isFailure'],

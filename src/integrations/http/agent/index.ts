@@ -1,2 +1,5 @@
-/** The public surface of `rollcall/http/agent`: for `node:http` and `node:https`, without undici. */
+/**
+ * Public entry point of `rollcall/http/agent`, for `node:http` and `node:https`. It does not import
+ * undici.
+ */
 export { type AgentOptions, createAgent, type ServiceAgent } from './agent.js';

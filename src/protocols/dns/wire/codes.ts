@@ -1,14 +1,16 @@
-/** Numbers of the protocol, as RFC 1035 and those after it have them. */
+/** DNS protocol constants, from RFC 1035 and its successors. */
 
 export const HEADER_BYTES = 12;
 export const LABEL_BYTES_MAX = 63;
-/** Of a name with its lengths, the last zero too. */
+/** Maximum size of an encoded name, including the length bytes and the terminating zero. */
 export const NAME_BYTES_MAX = 255;
-/** What everybody takes who does not say how much. */
+/** Maximum UDP response size for a client that does not advertise one with EDNS. */
 export const PLAIN_BYTES_MAX = 512;
-/** Of a message over TCP, whose length stands in two bytes. */
+/** Maximum size of a message over TCP, which has a two-byte length prefix. */
 export const MESSAGE_BYTES_MAX = 65_535;
-/** The record by which an asker says how much he takes, without data of its own. */
+/**
+ * Size of an EDNS0 OPT record without options. A client uses it to advertise its UDP payload size.
+ */
 export const OPT_BYTES = 11;
 
 export const TYPE = {
@@ -33,7 +35,10 @@ export const RCODE = {
   noName: 3,
   notImplemented: 4,
   refused: 5,
-  /** Of the asker's EDNS; its upper bits stand in the OPT record. */
+  /**
+   * BADVERS: the client's EDNS version is unsupported. The upper bits of this code are stored in
+   * the OPT record.
+   */
   badVersion: 16,
 } as const;
 

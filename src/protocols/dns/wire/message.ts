@@ -1,17 +1,23 @@
-/** A whole answer: the question as it was asked, and what there is to say. */
+/**
+ * Writes complete DNS response messages: the header, the question copied from the query, and the
+ * records.
+ */
 import { HEADER_BYTES, OPT_BYTES, TYPE } from './codes.js';
 import type { Refusal } from './question.js';
 import type { Reply } from './reply.js';
 
 const ANSWER = 0x80;
 const AUTHORITATIVE = 0x04;
-/** Of a question over UDP, which has no need to be longer. */
+/** The UDP payload size that the server advertises in EDNS. A query never needs to be larger. */
 const QUESTION_BYTES_MAX = 1_232;
 const TRUNCATED = 0x02;
-/** What of the question's flags is repeated: that its resolver was to ask others. */
+/** The RD flag (recursion desired), which the response copies from the query. */
 const RECURSION_DESIRED = 0x01;
 
-/** `turn`: how far the order of answers moves, where they have none. */
+/**
+ * Builds the response to a query. `rotation` is how far to rotate the answer records, if their
+ * order is not significant.
+ */
 export function writeAnswer(
   asked: Buffer,
   { end, isExtended }: { readonly end: number; readonly isExtended: boolean },
@@ -33,7 +39,10 @@ export function writeAnswer(
   return message;
 }
 
-/** Short: never more than was asked. */
+/**
+ * Builds an error response. It is never larger than the query, so it cannot be used for
+ * amplification.
+ */
 export function writeRefusal(asked: Buffer, { refusal, end, isExtended }: Refusal): Buffer {
   const isWhole = end > 0;
   const length = isWhole ? end : HEADER_BYTES;

@@ -1,6 +1,7 @@
 /**
- * What somebody asks, read from his bytes. Strict: there is one question, written out, and at most the one record by which he says how
- * much he takes. Total on hostile input; nothing is followed, so nothing loops.
+ * Parses a DNS query. Accepts exactly one question with an uncompressed name, and at most one EDNS0
+ * OPT record. Never throws on hostile input, and follows no compression pointers, so it cannot
+ * loop.
  */
 import {
   CLASS,
@@ -15,18 +16,27 @@ import {
 } from './codes.js';
 
 export interface Question {
-  /** In small letters, without the dot at the end; a dot within a label is a zero byte. */
+  /**
+   * The queried name in lowercase, without the trailing dot. A dot inside a label is replaced by a
+   * zero byte.
+   */
   readonly name: string;
   readonly type: number;
-  /** Where it ends in the message: an answer repeats it as it was written. */
+  /**
+   * The offset at which the question ends in the message. The response repeats the question
+   * verbatim.
+   */
   readonly end: number;
-  /** He understands EDNS, and is answered with it. */
+  /** Whether the query uses EDNS, in which case the response does too. */
   readonly isExtended: boolean;
-  /** Bytes of an answer that he takes over UDP. */
+  /** Maximum response size, in bytes, that the client accepts over UDP. */
   readonly takes: number;
 }
 
-/** Why there is no answer. `end`: of the question, which is repeated; 0 when there was none that could be read. */
+/**
+ * The error code for a rejected query. `end` is the end offset of the question, which the response
+ * repeats, or 0 if no question could be parsed.
+ */
 export interface Refusal {
   readonly refusal: Rcode;
   readonly end: number;
@@ -38,10 +48,13 @@ const [UPPER_A, UPPER_Z, TO_LOWER] = [0x41, 0x5a, 0x20];
 const IS_ANSWER = 0x80;
 const OPCODE = 0x78;
 
-/** What the name is put into before it becomes text. */
+/** Scratch buffer that collects a name's bytes before they are converted to a string. */
 const letters = Buffer.alloc(NAME_BYTES_MAX);
 
-/** Undefined: it is no question, and answering it could go on for ever. */
+/**
+ * Parses a query. Returns undefined if the packet is not a query, because responding to it could
+ * start an endless packet loop.
+ */
 export function readQuestion(message: Buffer): Question | Refusal | undefined {
   if (message.length < HEADER_BYTES || (message[2]! & IS_ANSWER) !== 0) return undefined;
   if ((message[2]! & OPCODE) !== 0) return refused(RCODE.notImplemented);
@@ -51,7 +64,8 @@ export function readQuestion(message: Buffer): Question | Refusal | undefined {
   if (nameEnd === 0 || end > message.length) return refused(RCODE.malformed);
   const name = letters.toString('latin1', 0, Math.max(0, nameEnd - HEADER_BYTES - 2));
   const type = message.readUInt16BE(nameEnd);
-  // Nobody is given everything. Who wants to know what is new says what he has, in a part that questions do not have.
+  // Refuse zone transfers. This comes before the record count check, because an IXFR query has an
+  // authority section, which other queries must not have.
   if (type === TYPE.AXFR || type === TYPE.IXFR) return refused(RCODE.refused, end);
   if (message.readUInt32BE(6) !== 0) return refused(RCODE.malformed, end);
   const extension = readExtension(message, end);
@@ -68,13 +82,15 @@ function refused(refusal: Rcode, end = 0, isExtended = false): Refusal {
   return { refusal, end, isExtended };
 }
 
-/** Leaves it in `letters`, and answers where it ends; 0: it is none. */
+/**
+ * Copies the queried name into `nameBuffer` and returns its end offset, or 0 if it is malformed.
+ */
 function readName(message: Buffer): number {
   let at = HEADER_BYTES;
   for (;;) {
     const length = message[at];
     if (length === 0) return at + 1;
-    // Longer ones are references to elsewhere, which have no place in a question.
+    // Larger length bytes are compression pointers, which are not valid in a question.
     if (length === undefined || length > LABEL_BYTES_MAX) return 0;
     const labelEnd = at + 1 + length;
     if (labelEnd >= message.length || labelEnd - HEADER_BYTES >= NAME_BYTES_MAX) return 0;
@@ -89,7 +105,10 @@ function letterOf(byte: number): number {
   return byte === DOT ? 0 : byte;
 }
 
-/** Nothing may follow the question but one OPT record, whole to the last of its options. */
+/**
+ * Parses the EDNS0 OPT record. The question may be followed only by one OPT record, whose options
+ * must end exactly at the end of the message.
+ */
 function readExtension(
   message: Buffer,
   from: number,
@@ -105,7 +124,7 @@ function readExtension(
     at += 4 + message.readUInt16BE(at + 2);
   }
   if (at !== message.length) return undefined;
-  // Whoever takes less than anybody does is given that.
+  // An advertised size below 512 bytes is treated as 512.
   const takes = Math.max(message.readUInt16BE(from + 3), PLAIN_BYTES_MAX);
   return { takes, version: message[from + 6]! };
 }

@@ -1,18 +1,22 @@
 /**
- * Records of an answer as bytes, as many as fit: whole ones only, and what follows the first that does not fit is left out too. The
- * name that was asked stands in the question and is referred to; targets are written out, since Go refuses an answer where they are not.
+ * Encodes as many resource records as fit into a DNS response. Only complete records are written,
+ * and everything after the first one that does not fit is omitted. The queried name is compressed
+ * as a pointer to the question. Targets are not compressed, because Go's resolver rejects such
+ * responses.
  */
 import type { IpAddress } from '../../../lib/net/address.js';
 import { CLASS, HEADER_BYTES, LABEL_BYTES_MAX, OPT_BYTES, type Rcode, TYPE } from './codes.js';
 
-/** All that follows the question. */
+/** The part of a response that follows the question section. */
 export interface Reply {
   readonly rcode: Rcode;
   readonly isTruncated: boolean;
-  /** Of records: answers, authority, additional ones. */
+  /** The number of records in the answer, authority and additional sections. */
   readonly counts: readonly [number, number, number];
   readonly records: Buffer;
-  /** Each answer has so many bytes, and they may come in any order. 0: their order stays. */
+  /**
+   * The size of each answer record, if the records may be rotated. 0 means their order is fixed.
+   */
   readonly turnBytes: number;
 }
 
@@ -29,7 +33,7 @@ export type Data =
   | { readonly type: 'authority'; readonly zone: string; readonly ttl: number };
 
 export interface ResourceRecord {
-  /** Left out: what was asked. */
+  /** The record's owner name. Defaults to the queried name. */
   readonly owner?: string;
   readonly data: Data;
 }
@@ -38,9 +42,12 @@ export interface Content {
   readonly rcode: Rcode;
   readonly answers: readonly ResourceRecord[];
   readonly authority: readonly ResourceRecord[];
-  /** Left out where there is no room: whoever needs them asks again. */
+  /**
+   * Additional records, which are omitted if they do not fit. A client that needs them queries for
+   * them separately.
+   */
   readonly additional: readonly ResourceRecord[];
-  /** Whoever asks again may get the answers in another order. */
+  /** Whether the answer records may be rotated from one response to the next (round-robin DNS). */
   readonly isTurned?: boolean;
 }
 
@@ -48,7 +55,10 @@ const REFERENCE = 0xc000;
 const PRIORITY = 1;
 const TEXT_PART_BYTES_MAX = 255;
 
-/** `nameBytes`: of the name in the question, with its lengths. `bytesMax`: of the whole message, EDNS included. */
+/**
+ * Encodes the records of a reply. `nameBytes` is the encoded size of the queried name, and
+ * `bytesMax` limits the whole message, including EDNS.
+ */
 export function writeReply(
   content: Content,
   { nameBytes, bytesMax, ttl }: { nameBytes: number; bytesMax: number; ttl: number },
@@ -81,7 +91,7 @@ class RecordWriter {
     this.#ttl = ttl;
   }
 
-  /** How many found room. */
+  /** Appends records until one does not fit, and returns the number written. */
   addAll(records: readonly ResourceRecord[]): number {
     for (const [i, record] of records.entries()) {
       const bytes = this.#bytesOf(record);
@@ -134,7 +144,7 @@ function reference(at: number): Buffer {
   return bytes;
 }
 
-/** Of a name that is one: labels of 1 to 63 letters. */
+/** Encodes a name in DNS wire format. Throws unless every label has 1 to 63 bytes. */
 export function nameBytes(name: string): Buffer {
   const labels = name.split('.').map((label) => {
     const bytes = Buffer.from(label, 'latin1');
@@ -154,7 +164,10 @@ function textBytes(text: string): Buffer {
   return Buffer.concat(parts);
 }
 
-/** Nobody copies this zone, so its number says nothing, and the times are for nobody but the last: how long "no" is believed. */
+/**
+ * Encodes the SOA record's data. The zone has no secondaries, so the serial and timers are
+ * placeholders. Only the last field matters: the TTL for negative caching.
+ */
 function authorityBytes(zone: string, ttl: number): Buffer {
   const numbers = Buffer.allocUnsafe(20);
   for (const [i, number] of [1, 3_600, 600, 86_400, ttl].entries())

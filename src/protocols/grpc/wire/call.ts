@@ -1,6 +1,7 @@
 /**
- * One gRPC call as its handler has it: the request or its messages, what the caller said beside them, and the answer.
- * A call ends once, with a status; whoever ends it, its handler hears `cancelled` and `close`.
+ * One gRPC call as its handler sees it: the request or request stream, the request headers, and the
+ * response. A call ends exactly once, with a status. Whichever side ends it, the handler receives
+ * `cancelled` and `close`.
  */
 
 import { EventEmitter } from 'node:events';
@@ -16,7 +17,7 @@ import { STRANGER_REQUEST_MS_MAX } from '../../../model/limits.js';
 import type { Method } from '../../../rpc/message-types.js';
 import { roomOf, type UnsentRoom } from './send-budget.js';
 
-/** As service definitions have it. */
+/** The parts of a service definition's method that the wire layer uses. */
 export type WireMethod = Pick<
   Method<unknown, never>,
   'path' | 'requestStream' | 'responseStream' | 'requestDeserialize' | 'responseSerialize'
@@ -31,33 +32,36 @@ export interface WireStatus {
 export type WireReply = (status: WireStatus | null, message?: unknown) => void;
 export type WireHandler = (call: ServerCall, reply?: WireReply) => unknown;
 
-/** What a call needs to know of its connection. */
+/** The parts of a connection that a call depends on. */
 export interface CallConnection {
   /** HOST:PORT of the client. */
   readonly peer: string;
-  /** What else its client has proven to be, as access lists have it. */
+  /** The client's authenticated identities other than its address, in ACL format. */
   readonly proven: readonly string[];
   /** The client is on this machine. */
   readonly isLocal: boolean;
-  /** Ended by this side, without a word of the client. */
+  /** Whether the server aborted the connection, rather than the client closing it. */
   readonly isGivenUp: boolean;
-  /** Whoever ended it. */
+  /** Whether the connection is closed, by either side. */
   readonly isLost: boolean;
-  /** Its client may do something here. */
+  /** Whether the client is known to have a role on this cluster. */
   readonly isKnown: boolean;
   known(identities: readonly string[]): boolean;
-  /** One of its calls is over. */
+  /** Called when one of the connection's calls ends. */
   ended(): void;
   readonly terms: CallTerms;
-  /** So much more, or less, of requests that have not come whole. False: it is too much for one connection. */
+  /**
+   * Adjusts the bytes buffered for incomplete requests by `bytes`, which may be negative. Returns
+   * false if the connection exceeds its limit.
+   */
   keep(bytes: number): boolean;
 }
 
 export interface CallTerms {
   readonly time: Time;
-  /** Of one request. */
+  /** Maximum size of one request message. */
   readonly messageBytesMax: number;
-  /** What is said of a fault of this program. */
+  /** Converts an unexpected internal error to the status that the client receives. */
   fault(error: unknown): WireStatus;
 }
 
@@ -66,7 +70,7 @@ export interface Route {
   readonly handler: WireHandler;
 }
 
-/** Of what is not there. */
+/** The route for unknown methods, which responds with UNIMPLEMENTED. */
 const UNKNOWN: Route = {
   method: {
     path: '',
@@ -78,7 +82,10 @@ const UNKNOWN: Route = {
   handler: (call) =>
     call.emit('error', { code: status.UNIMPLEMENTED, details: 'there is no such method here' }),
 };
-/** A larger message goes out in two pieces, which costs less than a copy. */
+/**
+ * Messages up to this size are copied into one frame. Larger ones are written as header and body,
+ * which costs less than a copy.
+ */
 const COPIED_BYTES_MAX = 64 * 1024;
 const OK: WireStatus = { code: status.OK, details: '' };
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
@@ -104,25 +111,25 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   readonly #room: UnsentRoom;
   #deadline = Number.POSITIVE_INFINITY;
   #cancelDeadline: Cancel | undefined;
-  /** For a request of somebody who is not known yet. */
+  /** Limits how long a client that is not yet authorized may take to send its request. */
   #patience: NodeJS.Timeout | undefined;
   #answerHeaders: OutgoingHttpHeaders = HEADERS;
   #proven: readonly string[];
   #messages = 0;
-  /** Of the request, until its handler has it. */
+  /** Bytes of the request that count against the connection's limit. */
   #keptBytes = 0;
-  /** Of its one answer, until the connection has taken it. */
+  /** Bytes of the unary response, counted until the connection has sent them. */
   #owedBytes = 0;
   #status: WireStatus | undefined;
   #isOver = false;
   #isTurnedOut = false;
-  /** With its connection. */
+  /** Whether the call ended because its connection was lost. */
   #wasLost = false;
-  /** What its handler waits for. */
+  /** The number of `pause` calls not yet matched by `resume`. */
   #waits = 0;
   #isListening = false;
 
-  /** Without a route it is answered that there is no such method. */
+  /** If `route` is undefined, the call fails with UNIMPLEMENTED. */
   constructor(
     connection: CallConnection,
     route: Route | undefined,
@@ -152,7 +159,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     if (this.#waits === 0) this.#listen();
   }
 
-  /** Its handler comes later: what the client sends stays in the stream, which has a bound, until `proceed`. */
+  /**
+   * Defers reading until `resume` is called, because the handler is not ready. Data from the client
+   * stays in the stream's bounded buffer.
+   */
   wait(): void {
     this.#waits++;
   }
@@ -181,12 +191,12 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return this.connection.known(identities);
   }
 
-  /** Of this call alone. */
+  /** Adds an authenticated identity to this call only, not to its connection. */
   prove(identity: string): void {
     this.#proven = [...this.#proven, identity];
   }
 
-  /** By the wall clock; Infinity when there is none. */
+  /** Returns the deadline in wall-clock milliseconds, or Infinity if there is none. */
   getDeadline(): number {
     return this.#deadline;
   }
@@ -195,29 +205,38 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return this.#headers[name] as string | undefined;
   }
 
-  /** Over, whoever ended it: there is nobody to answer any more. */
+  /** Whether the call has ended, by either side, so that no response can be sent. */
   get isOver(): boolean {
     return this.#status !== undefined || this.#isOver || this.#stream.closed;
   }
 
-  /** Whose doing its end is: only the client's own begins a disconnect grace. */
+  /**
+   * The side that ended the call. Only a close by the client starts the session's disconnect grace
+   * period.
+   */
   get endedBy(): 'peerClosed' | 'local' {
     if (this.#isTurnedOut) return 'peerClosed';
     return this.connection.isGivenUp || this.#status !== undefined ? 'local' : 'peerClosed';
   }
 
-  /** By its client, who is still there: it cancelled the call, or let its deadline pass. A lost connection looks the same to a stream. */
+  /**
+   * Whether a client that is still connected cancelled the call or let its deadline pass. A lost
+   * connection resets the stream in the same way, so it is excluded explicitly.
+   */
   get isCancelled(): boolean {
     if (this.#status !== undefined) return this.#status === LATE_ANSWER;
     return this.#stream.rstCode === constants.NGHTTP2_CANCEL && !this.#wasLost;
   }
 
-  /** To go out with the first message. */
+  /** Sets the response headers, which are sent with the first message. */
   sendHeaders(headers: OutgoingHttpHeaders): void {
     this.#answerHeaders = { ...HEADERS, ...headers };
   }
 
-  /** `taken`: the connection has it, or was cut off, after 'close'. False when it has much to send already. */
+  /**
+   * Writes a response message. `onWritten` is called once the connection has accepted it, or after
+   * 'close' if the connection was cut. Returns false if the send buffer is full.
+   */
   write(message: Response, taken?: () => void): boolean {
     if (this.isOver) return false;
     return this.#send(this.#route.method.responseSerialize(message as never), taken);
@@ -227,7 +246,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#finish(OK);
   }
 
-  /** What its client came in by is worth nothing any more: to the cluster he has gone, until he comes with something better. */
+  /**
+   * Fails the call because the client's credential is no longer valid. The cluster treats this as a
+   * disconnect by the client, until it reconnects with a valid one.
+   */
   turnOut(why: WireStatus): void {
     this.#isTurnedOut = true;
     this.emit('error', why);
@@ -261,13 +283,13 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return undefined;
   }
 
-  /** Messages come from now on, in a later turn. */
+  /** Starts reading the request. Messages are delivered from a later event-loop iteration on. */
   #listen(): void {
     if (this.#isListening) return;
     this.#isListening = true;
     this.#stream.on('data', (piece: Buffer) => this.#contained(() => this.#take(piece)));
     const ended = (): void => this.#contained(() => this.#ended());
-    // One without a message has ended, and said so, though nobody has read it.
+    // A stream without any data may already have emitted 'end', even though it was never read.
     if (this.#stream.readableEnded) ended();
     else this.#stream.on('end', ended);
   }
@@ -300,7 +322,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return more === 0 || this.connection.keep(more);
   }
 
-  /** Whoever takes none of his answers is not asked what else he wants. */
+  /**
+   * Runs the handler once the connection's send budget allows it. A client that reads no responses
+   * gets no further requests processed (backpressure).
+   */
   #runInRoom(): void {
     const room = this.#room;
     if (!room.isOverfull) return this.#run();
@@ -326,7 +351,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#finish(OK);
   }
 
-  /** What throws ends this call and nothing else. */
+  /** Runs the action. An exception fails only this call. */
   #contained(act: () => void): void {
     try {
       act();
@@ -367,7 +392,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   }
 }
 
-/** What was cut in the middle of a character is sent all the same: an answer that cannot be written never comes. */
+/**
+ * Converts a status to HTTP/2 trailers. A message truncated in the middle of a character is
+ * repaired first, because encoding it would throw and the response would never be sent.
+ */
 export function trailersOf({ code, details, metadata }: WireStatus): OutgoingHttpHeaders {
   const trailers = { 'grpc-status': code, ...metadata?.toHttp2Headers() };
   return details === ''
@@ -385,7 +413,10 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 0.000_001,
 };
 
-/** Infinity when the caller set none, undefined when it makes no sense. */
+/**
+ * Parses the grpc-timeout header into milliseconds. Returns Infinity if it is absent and undefined
+ * if it is invalid.
+ */
 function timeoutMs(header: string | undefined): number | undefined {
   if (header === undefined) return Number.POSITIVE_INFINITY;
   const [, digits, unit] = TIMEOUT.exec(header) ?? [];
@@ -393,20 +424,21 @@ function timeoutMs(header: string | undefined): number | undefined {
 }
 
 /**
- * One byte that says "compressed", four of length. The first means nothing here: other encodings than none are refused
- * before a message is read.
+ * Size of a gRPC frame header: a one-byte compression flag and a four-byte length. The flag is
+ * ignored, because compressed calls are rejected before any message is read.
  */
 const HEAD_BYTES = 5;
 const NOTHING: readonly Buffer[] = [];
 const EMPTY = Buffer.alloc(0);
 
 /**
- * Puts messages together again from the pieces in which they come. What comes whole is not copied. Of the rest only the bytes
- * are kept, so that tiny pieces cost no more than large ones.
+ * Reassembles gRPC messages from stream chunks. A message that arrives in one chunk is not copied.
+ * Partial messages are copied into a single buffer, so that many tiny chunks cost no more than a
+ * few large ones.
  */
 export class MessageReader {
   readonly #bytesMax: number;
-  /** Begins with a message that is not whole yet. */
+  /** Holds the start of a message that has not fully arrived. */
   #kept = EMPTY;
   #length = 0;
   #wanted = HEAD_BYTES;
@@ -415,12 +447,12 @@ export class MessageReader {
     this.#bytesMax = bytesMax;
   }
 
-  /** Of a message that is not whole yet. */
+  /** The number of buffered bytes of an incomplete message. */
   get keptBytes(): number {
     return this.#length;
   }
 
-  /** The messages that this piece completes; undefined when one is longer than it may be. */
+  /** Returns the messages that this chunk completes, or undefined if one exceeds the size limit. */
   read(piece: Buffer): readonly Buffer[] | undefined {
     const bytes = this.#length === 0 ? piece : this.#keep(piece);
     if (bytes.length < this.#wanted) {
@@ -449,7 +481,7 @@ export class MessageReader {
     return messages;
   }
 
-  /** Everything that is kept, with this. */
+  /** Appends the chunk to the buffer and returns all buffered bytes. */
   #keep(piece: Buffer): Buffer {
     const length = this.#length + piece.length;
     if (length > this.#kept.length) {
@@ -466,7 +498,10 @@ export class MessageReader {
 let lastMessage: Buffer = EMPTY;
 let lastFrame = framed(EMPTY);
 
-/** Subscribers of a service are handed the very same message, one after the other: it is framed once for all. */
+/**
+ * Frames a message, caching the last result. Subscribers of a service are sent the same message
+ * consecutively, so it is framed once for all of them.
+ */
 function sharedFrame(message: Buffer): Buffer {
   if (message !== lastMessage) lastFrame = framed(message);
   lastMessage = message;
@@ -480,7 +515,7 @@ export function framed(message: Buffer): Buffer {
   return frame;
 }
 
-/** What stands in front of a message of so many bytes. */
+/** Returns the frame header for a message of the given length. */
 function headOf(length: number): Buffer {
   const head = Buffer.allocUnsafe(HEAD_BYTES);
   writeHead(head, length);

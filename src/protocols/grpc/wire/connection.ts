@@ -1,6 +1,7 @@
 /**
- * One connection of a client: its calls begin here, and when nothing comes from it, it is asked for a sign of life. Until it is
- * known who may do something here it holds little.
+ * One HTTP/2 connection of a gRPC client. It starts the connection's calls and sends keepalive
+ * pings when the client is idle. Until the client is authorized, the connection may use few
+ * resources.
  */
 import {
   constants,
@@ -30,40 +31,49 @@ import {
 } from './call.js';
 import { roomOf } from './send-budget.js';
 
-/** Looks at what has come, in the time for which a connection may say nothing. */
+/** How many times a connection's activity is checked in each keepalive interval. */
 const LOOKS = 4;
 /**
- * A known client's connection without an open call may be silent this many times longer than others. No session and no watch depends on it,
- * and the SDK pings its spare connection before then.
+ * An authorized client's connection with no open calls may stay idle this many times longer than
+ * others. No session or watch depends on it, and the SDK pings its spare connection before then.
  */
 const SPARE_PATIENCE = 4;
-/** The wait for an answer is cut into so many. */
+/** The number of steps into which the ping timeout is divided. */
 const ANSWER_STEPS = 4;
 
 export interface ConnectionTerms extends CallTerms {
-  /** A connection that says nothing for so long is asked for a sign of life, and dropped without one. */
+  /**
+   * The keepalive interval. A connection that is idle for this long is pinged, and closed if it
+   * does not respond.
+   */
   readonly everyMs: number;
   readonly timeoutMs: number;
-  /** Of all connections to this member. */
+  /** The budget for open calls, shared by all connections to this member. */
   readonly calls: SharedCount;
   readonly unread: SharedCount;
-  /** Whoever is only this may do nothing here. */
+  /** Returns whether a client with only these identities has no role on this cluster. */
   isStranger(caller: { getPeer(): string; readonly proven: readonly string[] }): boolean;
 }
 
-/** By all connections of a server. */
+/** State shared by all connections of a server. */
 interface Shared {
   readonly routes: ReadonlyMap<string, Route>;
   readonly beginnings: Beginnings;
-  /** On connections of which nobody is known yet: open calls, and bytes of requests that have not come whole. */
+  /**
+   * Open calls and buffered bytes of incomplete requests, summed over connections whose client is
+   * not yet authorized.
+   */
   readonly unknown: { calls: number; bytes: number };
 }
 
-/** Who is behind a connection. */
+/** The client behind a connection. */
 export interface Caller {
-  /** Beside its address, as access lists have it. */
+  /** The client's authenticated identities other than its address, in ACL format. */
   readonly proven: readonly string[];
-  /** He may do something here: his connection stays when others want its place. False: he has too many. */
+  /**
+   * Marks the connection as authorized, which protects it from eviction. Returns false if the
+   * client has too many connections.
+   */
   readonly keep: (identities: readonly string[]) => boolean;
 }
 
@@ -83,17 +93,23 @@ export class Connection implements CallConnection {
   #timer: NodeJS.Timeout;
   #bytesRead = 0;
   #bytesWritten = 0;
-  /** There was something that its client had not taken, at the last look. */
+  /** Whether the connection had unsent data at the last check. */
   #owed = false;
-  /** Since something came. */
+  /** The number of consecutive checks in which nothing was received. */
   #quietLooks = 0;
   #isGivenUp = false;
   #unfinishedBytes = 0;
   #calls = 0;
   #isKnown = false;
-  /** Whose it is, as far as that is known. */
+  /**
+   * The key under which the connection counts against quotas: its address until the client is
+   * authorized, then its identity.
+   */
   #holder: string;
-  /** In which its calls wait for their turn, and how many do: they keep their order when it is found out whose they are. */
+  /**
+   * The fair queue in which this connection's calls wait, and how many are waiting. The queue
+   * changes only while empty, so that calls keep their order when the client becomes authorized.
+   */
   readonly #lane = { holder: '', calls: 0 };
   readonly #keep: Caller['keep'];
 
@@ -152,7 +168,7 @@ export class Connection implements CallConnection {
     return this.#unfinishedBytes <= UNFINISHED_REQUESTS_BYTES_MAX && !this.#keepsTooMuch();
   }
 
-  /** Once its calls are over. */
+  /** Closes the connection gracefully, after its open calls have ended. */
   close(): void {
     this.#session.close();
   }
@@ -163,7 +179,7 @@ export class Connection implements CallConnection {
   }
 
   #begin(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    // What ends a stream by an error closes it, which is heard.
+    // Ignore the error: it also closes the stream, and 'close' is handled.
     stream.on('error', () => {});
     if (!headers['content-type']?.startsWith('application/grpc'))
       return stream.respond({ ':status': 415 }, { endStream: true });
@@ -171,7 +187,8 @@ export class Connection implements CallConnection {
     if (this.#lane.calls++ === 0) this.#lane.holder = this.#holder;
     beginnings.add(this.#lane.holder, () => {
       this.#lane.calls--;
-      // Given up while it waited: nobody would hear of its end any more.
+      // The client cancelled the call while it was queued, so its 'close' event would never be
+      // observed.
       if (stream.closed || stream.destroyed) return;
       if (this.#hasTooMany()) return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
       this.#calls++;
@@ -181,14 +198,20 @@ export class Connection implements CallConnection {
     });
   }
 
-  /** While strangers hold many calls open, each may have a few: enough to say who he is. All others have their share. */
+  /**
+   * Returns whether the connection has reached its fair share of calls. While unauthorized clients
+   * together hold too many calls open, each is limited to a few, enough to authenticate.
+   */
   #hasTooMany(): boolean {
     if (this.#calls >= this.terms.calls.share) return true;
     if (this.#isKnown || this.#calls < STRANGER_CALLS_FREE) return false;
     return this.#shared.unknown.calls >= STRANGERS_CALLS_MAX && this.#isStranger();
   }
 
-  /** The same for what they have sent. */
+  /**
+   * Returns whether an unauthorized client has too many bytes of incomplete requests buffered,
+   * while all such clients together are over the limit.
+   */
   #keepsTooMuch(): boolean {
     if (this.#isKnown || this.#unfinishedBytes < STRANGER_BYTES_FREE) return false;
     return this.#shared.unknown.bytes >= UNFINISHED_REQUESTS_BYTES_MAX && this.#isStranger();
@@ -202,9 +225,12 @@ export class Connection implements CallConnection {
     return setTimeout(() => this.#look(), this.terms.everyMs / LOOKS).unref();
   }
 
-  /** Whoever keeps a session alive is heard anyway: a ping would double what an idle one costs. */
+  /**
+   * Checks for slow and idle clients. Only idle connections are pinged: a client with a session
+   * sends heartbeats anyway, and pings would double the cost of an idle session.
+   */
   #look(): void {
-    // All that clients leave unread is more than this member keeps: who reads next to nothing gives way.
+    // The member's total send buffer is exhausted, so evict clients that read almost nothing.
     if (this.#isUnread() && this.terms.unread.share === 0) return this.giveUp();
     const { bytesRead } = this.#socket;
     this.#quietLooks = bytesRead === this.#bytesRead ? this.#quietLooks + 1 : 0;
@@ -214,7 +240,10 @@ export class Connection implements CallConnection {
     else this.#timer.refresh();
   }
 
-  /** Something has waited for its client since the last look, and hardly anything went out. */
+  /**
+   * Returns whether data has been waiting for the client since the last check while almost nothing
+   * was sent.
+   */
   #isUnread(): boolean {
     const hasWaited = this.#owed;
     this.#owed = !roomOf(this).isEmpty;
@@ -229,14 +258,17 @@ export class Connection implements CallConnection {
     if (this.#session.destroyed) return;
     this.#await(ANSWER_STEPS);
     this.#session.ping((error) => {
-      // The connection has ended meanwhile, by the client's doing: that is no silence.
+      // The client closed the connection in the meantime, which is not a ping timeout.
       if (error !== null) return;
       clearTimeout(this.#timer);
       this.#timer = this.#lookLater();
     });
   }
 
-  /** Step by step: a member that stood still finds one of them over, and still has time to hear the answer. */
+  /**
+   * Waits for the ping response in several steps, so that a pause of this member uses up only one
+   * step and leaves time to receive the response.
+   */
   #await(steps: number): void {
     const next = (): void => (steps > 1 ? this.#await(steps - 1) : this.giveUp());
     this.#timer = setTimeout(next, this.terms.timeoutMs / ANSWER_STEPS).unref();
@@ -245,13 +277,14 @@ export class Connection implements CallConnection {
 
 export interface WireTerms extends ConnectionTerms {
   readonly streamsMax: number;
-  /** Of HTTP/2's state for one connection. */
+  /** Maximum HTTP/2 session memory per connection, in megabytes. */
   readonly sessionMegabytes: number;
 }
 
 /**
- * A server of the gRPC protocol on HTTP/2 as the platform has it: what a call costs is most of what a small request costs a
- * member. It only carries calls; what they mean, and who may come in, is said elsewhere.
+ * A minimal gRPC server built directly on Node.js HTTP/2, because per-call overhead is most of the
+ * cost of a small request. It only transports calls; their handling and authorization are defined
+ * elsewhere.
  */
 export class WireServer {
   readonly #terms: WireTerms;
@@ -269,7 +302,7 @@ export class WireServer {
     };
   }
 
-  /** Methods and handlers by the same names. */
+  /** Registers a service. Each method in `definition` is served by the handler of the same name. */
   add(definition: object, handlers: object): void {
     const byName = new Map<string, WireHandler>(Object.entries(handlers));
     for (const [name, method] of Object.entries(definition) as [string, WireMethod][])
@@ -282,7 +315,7 @@ export class WireServer {
       maxSessionMemory: sessionMegabytes,
       settings: { maxConcurrentStreams: streamsMax },
     });
-    // What breaks a connection closes it, which is heard.
+    // Ignore the error: it also closes the connection, and 'close' is handled.
     session.on('error', () => {});
     const connection = new Connection({ session, socket, ...client }, this.#shared, this.#terms);
     this.#connections.add(connection);
@@ -292,7 +325,10 @@ export class WireServer {
     });
   }
 
-  /** Waits for open calls as long as it may, then cuts them; not for a hung client to close its end. */
+  /**
+   * Waits up to `withinMs` for open calls to end, then aborts the connections. It does not wait for
+   * a hung client to close its side.
+   */
   close(withinMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(() => {

@@ -1,7 +1,7 @@
 /**
- * What one connection was handed and its client has not taken yet, over all calls on it: a client may open
- * thousands of them and read none. Past the bound streams wait, then reads, then whatever is asked; they are woken in the
- * order of their waiting.
+ * Send budget (backpressure) of one connection. It counts the unsent bytes of all calls on it,
+ * since a client may open thousands of calls and read none. As the count passes its limits, streams
+ * pause first, then reads, then all other requests. They resume in FIFO order.
  */
 
 import { SharedCount } from '../../../admission/fair-share.js';
@@ -9,41 +9,56 @@ import { CONNECTION_UNSENT_BYTES_MAX, UNREAD_BYTES_MAX } from '../../../model/li
 
 export class UnsentRoom {
   readonly #all: SharedCount;
-  /** Until it is known whose connection it is, it counts with all others of which nobody is known. */
+  /**
+   * The client's quota key. It is empty until the client is authorized, so all unauthorized
+   * connections share one quota.
+   */
   #holder = '';
   #unsent = 0;
   #waiting = new Set<() => void>();
   readonly #hearers: (() => void)[] = [];
 
-  /** `all`: what the clients of all connections have not taken. */
+  /** @param memberBudget The count of unsent bytes across all connections of the member. */
   constructor(all: SharedCount) {
     this.#all = all;
   }
 
-  /** Less where much is owed to all clients together, and what its holder's other connections have counts. */
+  /**
+   * The connection's current limit. It shrinks when the member's total of unsent bytes is high, and
+   * the client's other connections count against it.
+   */
   get #limit(): number {
     const others = this.#all.held.of(this.#holder) - this.#unsent;
     return Math.min(CONNECTION_UNSENT_BYTES_MAX, Math.max(0, this.#all.share - others));
   }
 
-  /** Whoever opens a hundred connections has no more than with one. */
+  /**
+   * Assigns the connection to a client's quota, so that opening more connections does not increase
+   * the client's budget.
+   */
   belongTo(holder: string): void {
     this.#all.held.add(this.#holder, -this.#unsent);
     this.#holder = holder;
     this.#all.held.add(holder, this.#unsent);
   }
 
-  /** For streams, which can go on from the history. */
+  /** Whether streams must pause. They can catch up from the event history later. */
   get isFull(): boolean {
     return this.#unsent > this.#limit;
   }
 
-  /** For reads with one answer, so that they come through beside streams that nobody reads. */
+  /**
+   * Whether unary reads must pause. Their limit is higher, so that they still get through next to
+   * stalled streams.
+   */
   get isFullForReads(): boolean {
     return this.#unsent > 2 * this.#limit;
   }
 
-  /** For everything else that has one answer: signs of life and changes come through beside reads. */
+  /**
+   * Whether all other unary calls must pause. Their limit is the highest, so that heartbeats and
+   * writes still get through next to reads.
+   */
   get isOverfull(): boolean {
     return this.#unsent > 3 * this.#limit;
   }
@@ -76,7 +91,7 @@ export class UnsentRoom {
     this.#waiting.delete(wake);
   }
 
-  /** When the connection has ended. */
+  /** Registers a listener that is called when the connection closes. */
   onceOver(hear: () => void): void {
     this.#hearers.push(hear);
   }
@@ -88,7 +103,10 @@ export class UnsentRoom {
 
 const rooms = new WeakMap<object, UnsentRoom>();
 
-/** `all`: where it is made. */
+/**
+ * Returns a connection's send budget, creating it on first use. `memberBudget` is used only on
+ * creation.
+ */
 export function roomOf(connection: object, all = new SharedCount(UNREAD_BYTES_MAX)): UnsentRoom {
   let room = rooms.get(connection);
   if (room === undefined) {

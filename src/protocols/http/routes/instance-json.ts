@@ -1,6 +1,7 @@
 /**
- * Instances as JSON text, each written once for as long as it stays as it is: a thousand readers are told the same. What there is much
- * of is written in pieces, between which others have their turn.
+ * Serializes instances as JSON. Each instance is serialized once while it is unchanged, since a
+ * thousand clients may receive it. Long lists are produced in chunks, so that other work can run in
+ * between.
  */
 
 import { madeOnce } from '../../../lib/collections/group-by.js';
@@ -8,11 +9,14 @@ import type { Instance } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
 import { fieldNames } from '../../../rpc/json.js';
 
-/** What JSON says of the fields that an instance may lack. */
+/** The JSON values of fields that an instance may lack. */
 const ABSENT: Readonly<Record<string, unknown>> = { override: null, suspect: false };
 let names: readonly (keyof Instance)[] | undefined;
 
-/** As the API's own message has it in JSON, without making that message first. */
+/**
+ * Serializes an instance exactly like the API's Instance message in JSON, without building that
+ * message first.
+ */
 export const instanceText = madeOnce((instance: Instance): string => {
   names ??= fieldNames('Instance') as readonly (keyof Instance)[];
   const said: Record<string, unknown> = {};
@@ -20,7 +24,7 @@ export const instanceText = madeOnce((instance: Instance): string => {
   return JSON.stringify(said);
 });
 
-/** With commas or something like them in between, in pieces of some dozen kilobytes. */
+/** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */
 export function* instancesTexts(
   instances: readonly Instance[],
   between = ',',

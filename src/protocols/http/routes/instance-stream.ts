@@ -1,6 +1,7 @@
 /**
- * A service followed by one reader: its instances first, then each change. He is told from the same set as all who follow or poll the
- * service, at his own pace: what he has missed is told one by one, or by a marked snapshot.
+ * Streams a service to one client as server-sent events: a snapshot of its instances, then each
+ * change. All clients that watch or poll the service share one cached state, and each reads at its
+ * own pace. A client that falls behind gets the missed changes, or a resync snapshot.
  */
 import type { Followed } from '../../../api/cache/materializer.js';
 import type { RollSet } from '../../../catalog/catalog-reader.js';
@@ -41,7 +42,8 @@ export function followService(
     stream.signal.addEventListener('abort', () => roll.stop(), { once: true });
     caughtUp(roll, telling, ports).then(() => {
       go = pump(stream, roll, telling, fail);
-      // In a later turn: of ten thousand instances others must not wait until all have gone.
+      // Resume in a later event-loop iteration, so that sending ten thousand instances does not
+      // block other clients.
       stream.onRoom = () => ports.defer(go);
       go();
     }, fail);
@@ -51,7 +53,10 @@ export function followService(
   return stream.answer;
 }
 
-/** Tells what there is to tell, for as long as the reader takes it. */
+/**
+ * Returns a function that writes pending events until the client is up to date or its send buffer
+ * is full.
+ */
 function pump(
   stream: EventStream,
   roll: Followed<RollSet>,
@@ -77,7 +82,10 @@ function pump(
   };
 }
 
-/** A member that is behind what the reader has seen elsewhere is given so long, in such steps. */
+/**
+ * How long to wait for this member to catch up with a revision that the client has seen on another
+ * member.
+ */
 const BEHIND_MS_MAX = 5_000;
 const BEHIND_STEP_MS = 100;
 
@@ -100,18 +108,21 @@ const TYPES: Readonly<Record<RollChange['type'], string>> = {
   leave: 'LEAVE',
 };
 
-/** Of one revision, by the first of them: those who want all are told the same. */
+/**
+ * The encoded changes of one revision, keyed by its first change and shared by all unfiltered
+ * clients.
+ */
 const toAll = new WeakMap<RollChange, EncodedText>();
 
 class Telling {
   readonly #filter: InstanceFilter | undefined;
   readonly #seen: EventId | undefined;
-  /** The revision of the service that was sent last. */
+  /** The state of the service that was sent last. */
   #last: RollSet | undefined;
-  /** What the client has; undefined while that is the registered list. */
+  /** The client's effective view, or undefined while it equals the registered list. */
   #view: EffectiveView | undefined;
   #settings: RollSet['settings'] | undefined;
-  /** With a filter: those of whom he knows. */
+  /** The IDs of the instances that the client knows about. Tracked only if there is a filter. */
   #known = new Set<string>();
 
   constructor(filter: InstanceFilter | undefined, seen: EventId | undefined) {
@@ -119,7 +130,7 @@ class Telling {
     this.#seen = seen;
   }
 
-  /** He has seen what this member does not know yet. */
+  /** Returns whether the client has seen a revision that this member has not applied yet. */
   isAhead({ clusterEpoch, revision, changed }: RollSet): boolean {
     return (
       this.#seen?.history === clusterEpoch && this.#seen.revision > Math.max(revision, changed)
@@ -130,7 +141,7 @@ class Telling {
     return changed === this.#last?.changed;
   }
 
-  /** Events; a long one comes in pieces. */
+  /** Yields the events that bring the client up to date. A large event is yielded in chunks. */
   *of(set: RollSet): Generator<string | EncodedText> {
     const { changed, clusterEpoch, settings } = set;
     const missed = this.#missed(set);
@@ -147,7 +158,10 @@ class Telling {
     yield eventText('settings', JSON.stringify(toJson('ServiceSettings', message)), id);
   }
 
-  /** Undefined: only a snapshot says it. Of whom a reader with a filter knew before he came again, nobody knows. */
+  /**
+   * Returns the changes that the client has missed, or undefined if it needs a snapshot. A filtered
+   * client that reconnects always needs one, because the instances it knew before are not recorded.
+   */
   #missed(set: RollSet): readonly RollChange[] | undefined {
     if (this.#last !== undefined) return set.since(this.#last.changed);
     if (this.#filter !== undefined || this.#seen?.history !== set.clusterEpoch) return undefined;
@@ -179,7 +193,9 @@ class Telling {
     yield ']}\n\n';
   }
 
-  /** Marked: it replaces what he knew. */
+  /**
+   * Yields a snapshot event. If it is flagged as a resync, it replaces the client's earlier state.
+   */
   *#snapshot(set: RollSet): Generator<string> {
     const { changed: revision, clusterEpoch } = set;
     const isFirst = this.#last === undefined;
@@ -207,7 +223,10 @@ class Telling {
     }
   }
 
-  /** As they are to whoever sees only those that pass. */
+  /**
+   * Translates changes for a filtered client: an instance joins when it starts to match the filter
+   * and leaves when it stops.
+   */
   #passing(changes: readonly RollChange[], filter: InstanceFilter): readonly RollChange[] {
     return changes.flatMap((change): RollChange | readonly [] => {
       const { instance, revision } = change;

@@ -1,4 +1,7 @@
-/** The instances of a service over HTTP: who is there, waiting for a change, and registering by saying so again. */
+/**
+ * REST handlers for the instances of a service: listing, long polling for changes, and TTL
+ * registration renewed by repeated requests.
+ */
 import { CATALOG } from '../../../api/catalog.js';
 import type { KeptCaller } from '../../../api/ttl-registration.js';
 import type { RollSet } from '../../../catalog/catalog-reader.js';
@@ -57,7 +60,10 @@ interface Listing {
   readonly hasWaited: boolean;
 }
 
-/** Those that pass the filter; the set's own change counts, whatever it was. */
+/**
+ * Responds with the instances that match the filter. The ETag and `changed` reflect any change to
+ * the service, even one that the filter hides.
+ */
 async function shown(
   c: Request,
   { context }: Parts,
@@ -86,7 +92,10 @@ function withoutStates(filter: InstanceFilter | undefined): InstanceFilter | und
   return filter && { ...filter, states: undefined };
 }
 
-/** Without a leader this member tells what it knew last: so old the answer may be, in seconds. */
+/**
+ * Returns the Age header, in seconds. Without a leader this member serves its last known state, and
+ * the header says how stale it may be.
+ */
 function ageIn(service: Service): { readonly age?: string } {
   const { hasQuorum, confirmationAgeMs, uptimeMs } = service.status();
   if (hasQuorum) return {};
@@ -104,7 +113,10 @@ export async function keepInstance(c: Request, { kept }: Parts, query: Said): Pr
   );
 }
 
-/** Deregisters the caller's own instance, or with a reason any instance, as an operator. */
+/**
+ * Deregisters the client's own instance. If `reason` is given, it is an operator action and can
+ * deregister any instance.
+ */
 export async function removeInstance(c: Request, parts: Parts, query: Said): Promise<Response> {
   const { reason, actor = actorOf(c, parts), address = '', port = 0 } = query;
   if (reason === undefined) {
@@ -139,7 +151,10 @@ function waitOf(query: Said): Wait | undefined {
   return { after, waitMs: Math.min(waitMs, HTTP_WAIT_MS_MAX) };
 }
 
-/** As in ?zone=a&state=UP&tag=version=2. Undefined: all pass. */
+/**
+ * Parses an instance filter such as ?zone=a&state=UP&tag=version=2. Returns undefined if there is
+ * none.
+ */
 export function filterOf({ state = [], tag = [], zone }: Said): InstanceFilter | undefined {
   const states = (state as string[]).map((text) => {
     const found = INSTANCE_STATES.find((known) => known === text.toUpperCase());
@@ -169,12 +184,13 @@ export async function explainDepartures(c: Request, parts: Parts, query: Said): 
 
 export async function pickInstance(c: Request, { rolls }: Parts, query: Said): Promise<Response> {
   const service = c.req.param('service')!;
-  // He uses it at once: no server that drains has to wait for him.
+  // The client uses the result immediately, so it is not recorded as a reader that a draining
+  // instance must wait for.
   const { instances, settings } = await rolls.next(service, partyOf(c), { after: 0, waitMs: 0 });
   const filter = filterOf(query);
   const selector = withoutStates(filter);
   const matching = instances.filter((one) => passes(one, selector));
-  // Requests that name no user are split at random.
+  // Requests without a routing key are split at random.
   const key = (query.key as string | undefined) ?? String(Math.random());
   const endpoints = endpointsForKey(matching, splitOf(settings), key);
   const candidates = endpoints.filter((one) => passes(one, filter));
@@ -190,7 +206,10 @@ export async function pickInstance(c: Request, { rolls }: Parts, query: Said): P
   return sendJson(c, `${instanceText(picked)}\n`, headers);
 }
 
-/** Picks by weight; weights that are all 0 mean equal shares. `at` is in [0, 1). */
+/**
+ * Picks an instance at random by weight; if all weights are 0, each has an equal share. `random` is
+ * in [0, 1).
+ */
 function pickFrom(candidates: readonly Instance[], at: number): Instance | undefined {
   const total = candidates.reduce((sum, { weight }) => sum + weight, 0);
   if (total === 0) return candidates[Math.floor(at * candidates.length)];

@@ -1,4 +1,7 @@
-/** The locks below /locks, where `rollcall lock` has them: who holds each, since when, and how many wait. */
+/**
+ * Lists the locks under /locks, where `rollcall lock` creates them: each lock's holder, since when,
+ * and the number of waiters.
+ */
 import type { Conversation } from '../../../api/local-client.js';
 import { TREE } from '../../../api/tree.js';
 import { isRollcallError } from '../../../model/errors.js';
@@ -11,7 +14,7 @@ import type { Request, Said } from './request.js';
 import { type Parts, talk } from './route.js';
 
 const LOCKS = '/locks';
-/** Each takes a read of its own. */
+/** Number of locks per page. It is small because each lock needs its own read. */
 const PAGE = 100;
 
 export const LOCKS_SHOWN: JsonSchema = objectOf({
@@ -35,7 +38,7 @@ export async function listLocks(c: Request, parts: Parts, { after = '' }: Said):
   return talk(c, parts, async (talking) => {
     const message = fromJson('ListRequest', { path: LOCKS, after, limit: PAGE });
     const page = await talking.run(TREE.List, message).catch((error) => {
-      // Nobody has taken one yet.
+      // No lock has been created yet.
       if (isRollcallError(error, 'NO_NODE')) return { nodes: [], revision: 0, nextAfter: '' };
       throw error;
     });
@@ -62,7 +65,7 @@ async function lockAt(path: string, talking: Conversation): Promise<object> {
   };
 }
 
-/** All of them: who came first may stand on any page. */
+/** Reads all pages of a node's children, because the oldest one may be on any page. */
 async function childrenOf(path: string, talking: Conversation): Promise<TreeNode[]> {
   const found: TreeNode[] = [];
   for (let after = ''; ; ) {

@@ -1,4 +1,4 @@
-/** The table of routes as an OpenAPI document, for whatever makes clients, forms or requests from one. */
+/** Generates an OpenAPI document from the route table, for client generators and API tools. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { VERSION } from '../../../gen/version.js';
@@ -16,7 +16,10 @@ import type { Route } from './route.js';
 
 const PROTOS = join(PACKAGE, 'proto', 'rollcall', 'v1');
 
-/** With the comments of the .proto files, where these stand beside the program. */
+/**
+ * Returns the OpenAPI document as JSON. Descriptions come from the comments in the .proto files, if
+ * those are installed.
+ */
 export async function openApiText(routes: readonly Route[]): Promise<string> {
   const comments = await readComments().catch(() => new Map<string, string>());
   return `${JSON.stringify(openApi(routes, comments), undefined, 1)}\n`;
@@ -82,7 +85,7 @@ function openApi(routes: readonly Route[], comments: Comments): object {
   };
 }
 
-/** Messages that a schema refers to, by name or in what it holds. */
+/** Collects the names of the messages that a schema refers to, directly or in nested references. */
 function noteNames(schema: string | JsonSchema | undefined, named: Set<string>): void {
   if (schema === 'bytes') return;
   if (typeof schema === 'string') return void named.add(schema);
@@ -114,7 +117,7 @@ function operationOf(route: Route, schemas: Schemas): object {
   };
 }
 
-/** What the path says need not be said again. */
+/** Builds the request body schema, omitting fields that the path already supplies. */
 function bodyOf({ body, path, extra = {} }: Route, schemas: Schemas): object {
   if (body === undefined) return {};
   if (body === 'bytes') return { requestBody: { content: { 'application/octet-stream': {} } } };

@@ -1,6 +1,7 @@
 /**
- * Instances as Prometheus' http_sd_configs take them. It keeps its targets on any error and drops them on an empty list, and refuses
- * a whole answer for one value that is no text, or one field that it does not know.
+ * Serves instances in the format of Prometheus HTTP service discovery (http_sd_configs). Prometheus
+ * keeps its targets on any error and drops them on an empty list. It rejects the whole response if
+ * one label value is not a string or one field is unknown.
  */
 import { withoutReservedTags } from '../../../catalog/reserved-tags.js';
 import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
@@ -30,10 +31,16 @@ export const TARGETS: JsonSchema = {
 const bodies = new BodyCache();
 /** The latest encoding of each instance. Its effective weight also depends on the others. */
 const texts = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
-/** Whoever measures servers does not call them: none that drains has to wait for him. */
+/**
+ * Reads without being recorded as a reader. A scraper does not send traffic to instances, so a
+ * draining instance need not wait for it.
+ */
 const NOW = { after: 0, waitMs: 0 };
 
-/** Those that drain or are down, too: what they measure is wanted then most of all. */
+/**
+ * Lists all instances as scrape targets, including those that are draining or down, whose metrics
+ * matter most.
+ */
 export async function listTargets(
   c: Request,
   { rolls, context }: Parts,
@@ -81,7 +88,10 @@ function targetText(instance: Instance, effectiveWeight: number): string {
   return text;
 }
 
-/** Prometheus drops labels that begin with `__meta_` unless a rule copies them, so no series gets a label that nobody asked for. */
+/**
+ * Builds a target's labels. Prometheus drops `__meta_` labels unless a relabeling rule copies them,
+ * so no series gets an unwanted label.
+ */
 function labelsOf(instance: Instance, effectiveWeight: number): Readonly<Record<string, string>> {
   const { service, id, address, port, url, protocol, zone, state, weight, tags, ports } = instance;
   const said = { service, id, address, port, url, protocol, zone, state, weight };

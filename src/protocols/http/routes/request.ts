@@ -1,4 +1,7 @@
-/** One request below /api/v1: who asks, and what its query and its body say, read as the row of its route declares them. */
+/**
+ * Parses a request under /api/v1: its principal, and its path, query and body according to the
+ * route's declaration.
+ */
 
 import type { Context } from 'hono';
 import type { Party } from '../../../api/member-fanout.js';
@@ -14,10 +17,10 @@ import type { Exchange } from '../auth.js';
 
 export type Request = Context<Exchange>;
 
-/** What was said, by names: of the path, the query and the body. */
+/** A request's parameters by name, from its path, query or body. */
 export type Said = Readonly<Record<string, unknown>>;
 
-/** What may stand in the query. */
+/** The schemas of the allowed query parameters, by name. */
 export type Parameters = Readonly<Record<string, JsonSchema>>;
 
 export function partyOf(c: Request): Party {
@@ -27,7 +30,7 @@ export function partyOf(c: Request): Party {
   return { identities: c.get('visitor').identities, namespace };
 }
 
-/** What its path says, as the request message has it. */
+/** Parses the path parameters into the field types of the request message. */
 export function placeOf(c: Request, request: keyof Messages & string): Said {
   const entries = Object.entries(c.req.param()).map(([name, text]) => {
     return [name, valueFrom(name, text, fieldSchema(request, name)!)];
@@ -35,7 +38,10 @@ export function placeOf(c: Request, request: keyof Messages & string): Said {
   return Object.fromEntries(entries);
 }
 
-/** A name that nobody knows is most often one that was mistyped: what it was to say must not be passed over. */
+/**
+ * Parses the query parameters. An unknown name is rejected, because it is usually a typo and
+ * ignoring it would silently change the request.
+ */
 export function queryOf(c: Request, parameters: Parameters): Said {
   const entries = Object.entries(c.req.queries()).map(([name, texts]) => {
     const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
@@ -62,7 +68,7 @@ function valueFrom(name: string, text: string, { type }: JsonSchema): unknown {
   throw invalid(`${name} must be true or false, not "${text}"`);
 }
 
-/** Milliseconds; undefined when it was not said. */
+/** Returns a duration parameter in milliseconds, or undefined if it is absent. */
 export function durationOf(said: Said, name: string): number | undefined {
   const text = said[name];
   if (text === undefined) return undefined;
@@ -78,7 +84,8 @@ export async function jsonOf(c: Request): Promise<Said> {
     const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
     if (isObject && !isDeeper(body, HTTP_BODY_DEPTH_MAX)) return body as Said;
   } catch {
-    // Said below: what the parser says names characters of the text, which may be a secret.
+    // Reported below with a generic message, because the parser's error quotes part of the input,
+    // which may be a secret.
   }
   throw invalid('the body must be a JSON object, as in {"port": 8080}');
 }
@@ -92,7 +99,10 @@ export function bytesOf(c: Request, bytesMax: number): Promise<Buffer> {
   return readBody(c.env.incoming!, c.get('bodies'), bytesMax);
 }
 
-/** The number in the ETag, that there is nothing, or he does not say. `there`: whatever it is. */
+/**
+ * The precondition of a write: the revision from an ETag, `none` (the node must not exist), `there`
+ * (it must exist, at any revision), or `any` (no condition).
+ */
 export type Seen = number | 'any' | 'there' | 'none';
 
 const TAG = /^"(\d{1,15})"$/;

@@ -1,6 +1,6 @@
 /**
- * A row of the table of routes, and how those are answered that carry an operation of the API: their fields come from the path, the
- * query and the body by the names that the request message has for them.
+ * Defines a row of the route table, and builds the routes that map to an API operation. Their
+ * request fields come from the path, query and body, under the names used in the request message.
  */
 
 import { holderOf } from '../../../admission/fair-share.js';
@@ -21,7 +21,7 @@ import { jsonOf, type Parameters, partyOf, placeOf, type Request, type Said } fr
 export type Verb = 'GET' | 'PUT' | 'DELETE';
 export type Name = keyof Messages & string;
 
-/** What the routes answer from. */
+/** The dependencies of route handlers. */
 export interface Parts {
   readonly context: CallContext;
   readonly member: MemberContext;
@@ -32,43 +32,52 @@ export interface Parts {
 
 export interface Route {
   readonly verb: Verb;
-  /** Below /api/v1, with its {names}. */
+  /** The path under /api/v1, with {name} placeholders. */
   readonly path: string;
-  /** In a few words, for lists. */
+  /** A short description for route listings. */
   readonly summary: string;
-  /** In the query. */
+  /** The query parameters. */
   readonly parameters: Parameters;
-  /** That mean something here besides those that all requests may have. */
+  /** The headers specific to this route, in addition to those that any request may have. */
   readonly headers?: Parameters;
-  /** Message of the JSON in the body, or any bytes. Left out: there is none. */
+  /**
+   * The message type of the JSON body, or 'bytes' for a raw body. Absent if the route takes no
+   * body.
+   */
   readonly body?: Name | 'bytes';
-  /** What else may stand in that JSON. */
+  /** Additional fields allowed in the JSON body. */
   readonly extra?: Parameters;
-  /** Of the JSON. */
+  /** The message type or schema of the JSON response. */
   readonly response: Name | JsonSchema;
-  /** Of answers that are no JSON. */
+  /** The media types of non-JSON responses. */
   readonly media?: readonly string[];
-  /** Until access rules are enforced it is answered on the member's own machine only. Every change is. */
+  /**
+   * Set if only local clients may use the route until access rules are enforced. This always
+   * applies to writes.
+   */
   readonly isPrivate?: true;
   readonly answer: (c: Request, parts: Parts, query: Said) => Promise<Response>;
 }
 
-/** By the methods of the gRPC API, which call their messages after themselves. */
+/** The name of a gRPC method, derived from its `<Method>Request` message. */
 type Method = Name extends infer Each ? (Each extends `${infer Of}Request` ? Of : never) : never;
 type Asking<Of extends Method> = Messages[`${Of}Request` & Name];
 type Answering<Of extends Method> = Messages[`${Of}Response` & Name];
 
 interface MethodRow<Of extends Method> {
   readonly of: Of;
-  /** Fields of the request that may stand in the query. */
+  /** The request fields that may be given as query parameters. */
   readonly query?: readonly (keyof Asking<Of> & string)[];
-  /** What else may stand there, or in the body, for `say`. */
+  /** Additional query or body parameters, which `mapParams` consumes. */
   readonly extra?: Parameters;
-  /** What was said as the request has it. */
+  /** Converts the parameters to the fields of the request message. */
   readonly say?: (said: Said, parts: Parts) => Said;
 }
 
-/** What the whole cluster answers. `on`: verb and path. */
+/**
+ * Creates a route for an operation on the replicated state. `verbAndPath` is, for example, "GET
+ * /services".
+ */
 export function operation<Of extends Method>(
   on: `${Verb} /${string}`,
   summary: string,
@@ -80,7 +89,7 @@ export function operation<Of extends Method>(
   });
 }
 
-/** What a member answers for itself. */
+/** Creates a route for an operation that the receiving member handles locally. */
 export function question<Of extends Method>(
   on: `${Verb} /${string}`,
   summary: string,
@@ -97,7 +106,10 @@ export function question<Of extends Method>(
   });
 }
 
-/** `read` throws when the request is wrong, so `answer` decides what a caller hears first. */
+/**
+ * Builds a route for a gRPC method. `readMessage` throws if the request is invalid, so `execute`
+ * decides whether authorization or validation errors come first.
+ */
 function carrying<Of extends Method>(
   on: `${Verb} /${string}`,
   summary: string,
@@ -128,13 +140,19 @@ function carrying<Of extends Method>(
   };
 }
 
-/** Whoever does not say who he is, is in the audit by what he has shown, or by his address. */
+/**
+ * Fills in the actor for the audit log if the client gave none, using its authenticated identity or
+ * its address.
+ */
 function withActor(request: Name, said: Said, c: Request, parts: Parts): Said {
   const isAct = said.actor === undefined && fieldSchema(request, 'actor') !== undefined;
   return isAct ? { ...said, actor: actorOf(c, parts) } : said;
 }
 
-/** Where there are rules, the member itself adds what he has shown. */
+/**
+ * Returns the default actor for the audit log. If access rules exist, the member appends the
+ * client's identity itself, so "http" is enough.
+ */
 export function actorOf(c: Request, { member }: Parts): string {
   const { identities } = c.get('visitor');
   return member.service.access.sign('', identities) === '' ? holderOf(identities) : 'http';

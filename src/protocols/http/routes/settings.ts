@@ -1,4 +1,7 @@
-/** The settings of a service: read, changed and sent back as a whole. The revision that wrote them is their ETag. */
+/**
+ * REST handlers for service settings, which are read and replaced as a whole. Their ETag is the
+ * revision that wrote them.
+ */
 import { CATALOG } from '../../../api/catalog.js';
 import type { Conversation } from '../../../api/local-client.js';
 import type { ServiceSettings } from '../../../gen/index.js';
@@ -15,7 +18,10 @@ export async function readSettings(c: Request, parts: Parts): Promise<Response> 
   return shown(c, settings!);
 }
 
-/** Over those that the header names, or the `revision` of what was read and is sent back; over any when neither is said. */
+/**
+ * Replaces the settings. The write is conditional on If-Match or, failing that, on the `revision`
+ * in the body, and unconditional if neither is given.
+ */
 export async function writeSettings(c: Request, parts: Parts, query: Said): Promise<Response> {
   const condition = conditionOf(c);
   if (condition === 'none' || condition === 'there')
@@ -32,8 +38,9 @@ export async function writeSettings(c: Request, parts: Parts, query: Said): Prom
 }
 
 /**
- * Of the settings of that revision, by which the cluster compares. The version alone does not tell the first settings of a service from
- * none.
+ * Returns the settings' version, which the cluster compares on write, if their revision matches.
+ * Clients pass the revision because the version alone cannot distinguish a service's first settings
+ * from none.
  */
 async function versionOf(seen: unknown, c: Request, talking: Conversation): Promise<number> {
   const message = fromJson('GetServiceRequest', c.req.param());

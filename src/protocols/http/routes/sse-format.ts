@@ -1,4 +1,7 @@
-/** One server-sent event as text, with an id that says which history it is of, and how far: whoever comes again names the last. */
+/**
+ * Formats server-sent events. An event's ID holds the cluster epoch and a revision, so that a
+ * reconnecting client can resume from the last one it received.
+ */
 
 import { parseHistory } from '../../../model/cluster-epoch.js';
 import { invalid } from '../../../model/errors.js';
@@ -9,7 +12,7 @@ export interface EventId {
   readonly revision: number;
 }
 
-/** `data`: JSON, which has no line breaks. */
+/** Formats one server-sent event. `data` must be JSON without line breaks. */
 export function eventText(event: string, data: string, id?: EventId): string {
   const named = id === undefined ? '' : `id: ${id.history}:${id.revision}\n`;
   return `${named}event: ${event}\ndata: ${data}\n\n`;
@@ -17,7 +20,7 @@ export function eventText(event: string, data: string, id?: EventId): string {
 
 const ID = /^(.+):(\d{1,15})$/;
 
-/** What he has seen who comes again. */
+/** Parses the Last-Event-ID header of a reconnecting client. Returns undefined if it is absent. */
 export function seenBy(c: Request): EventId | undefined {
   const id = c.req.header('last-event-id') ?? '';
   if (id === '') return undefined;
@@ -27,7 +30,10 @@ export function seenBy(c: Request): EventId | undefined {
   return { history, revision: Number(revision) };
 }
 
-/** By the address, for whoever cannot set headers, or as browsers ask. */
+/**
+ * Returns whether the client wants an event stream: by ?watch=true, for clients that cannot set
+ * headers, or by the Accept header, as browsers do.
+ */
 export function wantsEvents(c: Request, { watch }: Readonly<Record<string, unknown>>): boolean {
   return watch === true || c.req.header('accept')?.includes('text/event-stream') === true;
 }

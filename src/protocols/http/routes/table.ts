@@ -1,4 +1,7 @@
-/** The table of routes below /api/v1: everything else that says what there is follows from it. */
+/**
+ * The route table for /api/v1. The router, the OpenAPI document and the route listing are all
+ * derived from it.
+ */
 
 import { CATALOG } from '../../../api/catalog.js';
 import { CLUSTER } from '../../../api/cluster.js';
@@ -247,7 +250,7 @@ const VALUES: readonly Route[] = [
   },
 ];
 
-/** Milliseconds since 1970 are for programs. */
+/** A relative time range, which is easier to type than `since` in Unix milliseconds. */
 const LAST = text('only so long back, as 15m');
 
 function sinceFrom(said: Said, { context }: Parts): Said {
@@ -320,7 +323,7 @@ const OPERATORS: readonly Route[] = [
 
 export const ROUTES: readonly Route[] = [...SERVICES, ...SCRAPED, ...VALUES, ...PAST, ...OPERATORS];
 
-/** For people, one a line. */
+/** A plain-text listing of the routes, one per line. */
 export const ROUTES_TEXT = ROUTES.map(({ verb, path, summary }) => {
   return `${verb.padEnd(6)} /api/v1${path.padEnd(42)} ${summary}\n`;
 }).join('');

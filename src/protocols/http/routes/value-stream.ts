@@ -1,4 +1,7 @@
-/** A value followed by one reader, or all that is below it: what there is first, then every change, none left out. */
+/**
+ * Streams a node or its subtree to one client as server-sent events: a snapshot first, then every
+ * change without coalescing.
+ */
 import { attachContained, type CallSink } from '../../../api/fault-isolation.js';
 import { refusalIn } from '../../../api/operation.js';
 import { historyToken } from '../../../model/cluster-epoch.js';
@@ -75,13 +78,16 @@ class ValueStream implements CallSink {
     this.#stream.fail(error);
   }
 
-  /** In a later turn: a sink must not call back. */
+  /**
+   * Closes the attachment in a later event-loop iteration, because a sink must not call back into
+   * it.
+   */
   #end(): void {
     this.#context.ports.defer(() => this.#attachment.close('local'));
   }
 }
 
-/** Undefined: there is nothing to tell. */
+/** Formats a delivery as a server-sent event. Returns undefined if it produces no event. */
 function textOf(delivery: Delivery, history: string): string | EncodedText | undefined {
   switch (delivery.type) {
     case 'snapshot':
@@ -99,7 +105,10 @@ function textOf(delivery: Delivery, history: string): string | EncodedText | und
 
 type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
 
-/** Only a complete one can be gone on from. */
+/**
+ * Formats a snapshot chunk. Only the final chunk has an event ID, because a client can resume only
+ * from a complete snapshot.
+ */
 function snapshotText(snapshot: SnapshotDelivery, history: string): string {
   const { revision, complete, resync, isForeign: epochChanged, restarted } = snapshot;
   const nodes = snapshot.nodes.map(snapshotNodeMessage);
@@ -108,7 +117,7 @@ function snapshotText(snapshot: SnapshotDelivery, history: string): string {
   return eventText('snapshot', data, complete ? { history, revision } : undefined);
 }
 
-/** Of what all who watch the same place are told. */
+/** Cache of encoded event batches, shared by all clients that watch the same path. */
 const texts = new WeakMap<EventBatch, EncodedText>();
 
 function eventsText(batch: EventBatch, history: string): EncodedText {

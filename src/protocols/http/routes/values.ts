@@ -1,6 +1,6 @@
 /**
- * Nodes of the tree as values over HTTP: the bytes as they are. The revision that wrote a value is its ETag, so that whoever writes
- * over it can say which one he has seen.
+ * REST handlers that expose tree nodes as raw values. A value's ETag is the revision that wrote it,
+ * so that a client can make a write conditional on the value it has read.
  */
 import { isUtf8 } from 'node:buffer';
 import type { Conversation } from '../../../api/local-client.js';
@@ -64,7 +64,10 @@ function pastOf(path: string, talking: Conversation): Promise<Outgoing<wire.Hist
   return talking.run(TREE.History, messageOf('HistoryRequest', { path }));
 }
 
-/** What somebody has written must not run in the browser of whoever looks at it. */
+/**
+ * Responds with a node's value. The headers prevent stored content from executing in a browser
+ * (XSS).
+ */
 function shown(c: Request, data: Uint8Array, revision: number): Promise<Response> {
   const tag = tagOf(revision);
   const headers = {
@@ -93,11 +96,11 @@ interface Writing {
   readonly data: Uint8Array;
   readonly seen: Seen;
   readonly by: By;
-  /** What is missing above it is made. */
+  /** Whether to create missing ancestors. */
   readonly hasParents: boolean;
 }
 
-/** For the past of the value. */
+/** The actor and reason recorded in the node's value history. */
 interface By {
   readonly actor: string;
   readonly reason: string;
@@ -107,7 +110,7 @@ function byOf({ actor = '', reason = '' }: Said): By {
   return { actor: actor as string, reason: reason as string };
 }
 
-/** Somebody may delete, or make, what was there a moment ago: so often it is tried again. */
+/** Maximum attempts for a write that races with another client creating or deleting the node. */
 const TRIES = 4;
 
 async function write(talking: Conversation, writing: Writing): Promise<Outgoing<wire.Stat>> {
@@ -217,7 +220,10 @@ export async function deleteValue(c: Request, parts: Parts, query: Said): Promis
   });
 }
 
-/** A message as it would have come over the wire. Throws INVALID_ARGUMENT. */
+/**
+ * Validates a message and fills in its defaults by encoding and decoding it, as if it had come over
+ * the wire. Throws INVALID_ARGUMENT.
+ */
 function messageOf<Of extends keyof wire.Messages & string>(
   name: Of,
   message: Outgoing<wire.Messages[Of]>,
@@ -230,7 +236,10 @@ function messageOf<Of extends keyof wire.Messages & string>(
 
 const BEFORE = '/api/v1/nodes';
 
-/** What stands behind `BEFORE` in the address: a path, whose names may be encoded but for the slashes between them. */
+/**
+ * Returns the node path that follows `prefix` in the URL. Its segments may be percent-encoded, but
+ * not the slashes between them.
+ */
 function pathOf(c: Request): string {
   const encoded = new URL(c.req.url).pathname.slice(BEFORE.length);
   const names = encoded.split('/').map(decoded);

@@ -1,4 +1,7 @@
-/** How calls go, as callers tell all members: of the last minute, or the last two where one has just begun. */
+/**
+ * Call statistics for the web UI, from the reports that callers send to all members. They cover the
+ * current minute and the one before it.
+ */
 
 import { areCallsFailing } from '../../../catalog/service-health.js';
 import { isSlow, SLOW_MS } from '../../../format/alert-thresholds.js';
@@ -10,17 +13,22 @@ import type { Calls, Problem } from '../../../model/ui-views.js';
 import type { Sight } from './data-source.js';
 
 const MINUTE_MS = 60_000;
-/** Callers tell every ten seconds. */
+/**
+ * Callers report every ten seconds, so this is the shortest window over which a rate is computed.
+ */
 const FIRST_MS = 10_000;
 
 export interface CallsSeen {
   readonly all: Calls | undefined;
   readonly byName: ReadonlyMap<string, Calls>;
-  /** Members that did not say what they were told. */
+  /** The members that did not return their call statistics. */
   readonly silent: readonly string[];
 }
 
-/** `service` empty: of all services, by their names. Otherwise of its instances, by their ids. */
+/**
+ * Returns recent call statistics by service name or, if `service` is given, by the IDs of its
+ * instances.
+ */
 export function callsOf(sight: Sight, service = ''): Promise<CallsSeen> {
   return sight.lately(`calls of ${service}`, async () => {
     const [present, lately] = await Promise.all(
@@ -30,7 +38,7 @@ export function callsOf(sight: Sight, service = ''): Promise<CallsSeen> {
         return { rows, silent: found?.unreachableMembers ?? [] };
       }),
     );
-    // A cluster that has just been started knows of no call before.
+    // Limit the window to the uptime, since a cluster that has just started has no earlier calls.
     const { uptimeMs } = sight.service.status();
     const sinceMinuteMs = Math.max(Math.min(sight.time % MINUTE_MS, uptimeMs), FIRST_MS);
     const began = new Map(present!.rows.map(({ name, requests }) => [name, requests]));
@@ -38,7 +46,7 @@ export function callsOf(sight: Sight, service = ''): Promise<CallsSeen> {
     const all = new CallTimes();
     let [callers, longestMs] = [0, sinceMinuteMs];
     for (const row of lately!.rows) {
-      // Who has no calls in the minute before is called only since this one.
+      // Extend the window to the previous minute only if the row had calls in it.
       const overMs = sinceMinuteMs + (row.requests > (began.get(row.name) ?? 0) ? MINUTE_MS : 0);
       if (row.times !== undefined) all.merge(row.times);
       byName.set(row.name, seen(row, overMs));
@@ -66,10 +74,10 @@ function seen(
   return { perSecond, failures, failedShare, medianMs, p99Ms, maxMs, callers };
 }
 
-/** Of each of these the last hour is looked at. */
+/** Maximum number of services whose last hour of statistics is fetched. */
 const LOOKED_AT_MAX = 20;
 
-/** When the calls to each of these services began to fail, in milliseconds since 1970. */
+/** Returns when the calls to each service began to fail, in Unix milliseconds. */
 export async function failingSince(
   sight: Sight,
   services: readonly string[],
@@ -82,7 +90,10 @@ export async function failingSince(
   return new Map(await Promise.all(entries));
 }
 
-/** The slowest first. Latency needs an hour of history, so it is not part of a service's health. */
+/**
+ * Returns a problem for each slow service, slowest first. Latency needs an hour of history, so it
+ * is not part of a service's health.
+ */
 export async function slowProblems(sight: Sight, { byName }: CallsSeen): Promise<Problem[]> {
   const candidates = [...byName]
     .filter(([, calls]) => isSlow(calls, 0))
@@ -108,12 +119,12 @@ async function problemIn(sight: Sight, [service, calls]: [string, Calls]): Promi
   return [{ level: 'broken', word: 'SLOW', text, since: since ?? sight.time, ...place }];
 }
 
-/** When the last minutes began that are all like that. */
+/** Returns the start time of the most recent unbroken run of bad minutes. */
 function beganAt(
   minutes: readonly CallsRow[],
   isBad: (minute: CallsRow) => boolean,
 ): number | undefined {
-  // The present one may have too few calls yet.
+  // Skip the current minute, which may not have enough calls yet.
   const before = minutes.slice(0, -1);
   const good = before.findLastIndex((minute) => !isBad(minute));
   return (before[good + 1] ?? minutes.at(-1))?.time;

@@ -1,6 +1,6 @@
 /**
- * What somebody who looks at the page can see through this member: the state as the member knows it, also while there is no leader, and
- * what all members say.
+ * The data source for web UI views. It provides what a user may see through this member: the
+ * member's local state, available even without a leader, and the responses of the other members.
  */
 
 import { Conversation } from '../../../api/local-client.js';
@@ -28,15 +28,18 @@ import type { Parts } from '../routes/route.js';
 
 export interface Looker {
   readonly party: Party;
-  /** He sits at the member's own machine. */
+  /** Whether the user is on the member's own machine. */
   readonly isHere: boolean;
 }
 
 export type PageParts = Pick<Parts, 'context' | 'member' | 'rolls'>;
 
-/** One that is well takes some milliseconds. */
+/** Timeout for a request to a member. A healthy member responds within milliseconds. */
 const MEMBER_MS_MAX = 1_000;
-/** Calls are reported every ten seconds; the rest changes as seldom, or is seen at this member at once. */
+/**
+ * Maximum age of cached data. Calls are reported only every ten seconds; other data changes just as
+ * rarely or is read locally without caching.
+ */
 export const AGE_MS_MAX = 5_000;
 
 type Known<Type> = Answer & { readonly type: Type };
@@ -44,7 +47,7 @@ type Known<Type> = Answer & { readonly type: Type };
 export class Sight {
   readonly service: Service;
   readonly looker: Looker;
-  /** Milliseconds since 1970. */
+  /** When the view is built, in Unix milliseconds. */
   readonly time: number;
   readonly nameOfMember: (id: string) => string;
   readonly #parts: PageParts;
@@ -65,13 +68,13 @@ export class Sight {
     this.#talk.close();
   }
 
-  /** Rejects with DENIED where he may not see it. */
+  /** Reads the member's local state. Rejects with DENIED if the user may not see it. */
   async read<Type extends Answer['type']>(query: Query, type: Type): Promise<Known<Type>> {
     const asked = { type: 'read', query, consistency: 'session', minRevision: NO_INDEX } as const;
     return answerOf(await this.#talk.ask(asked), type);
   }
 
-  /** Undefined where he may not see it. */
+  /** Like `read`, but returns undefined if the user may not see the result. */
   async glimpse<Type extends Answer['type']>(
     query: Query,
     type: Type,
@@ -79,13 +82,20 @@ export class Sight {
     return this.read(query, type).catch(unlessDenied);
   }
 
-  /** Held true for as long as somebody looks, so ten thousand instances are not read again for each view. */
+  /**
+   * Returns a service's state from the catalog cache, which stays current while it is in use, so
+   * that ten thousand instances are not reread for each view.
+   */
   roll(service: string): Promise<RollSet> {
-    // To wait for no time is not to be counted among those who hear of a change late.
+    // A long poll with no wait avoids being recorded as a polling reader that draining instances
+    // must wait for.
     return this.#parts.rolls.next(service, this.looker.party, { after: -1, waitMs: 0 });
   }
 
-  /** Of this member alone, as it is now. Undefined where he may not see it. */
+  /**
+   * Runs a member operation on this member, without caching. Returns undefined if the user may not
+   * see the result.
+   */
   async own<Asked extends keyof typeof MEMBER>(
     name: Asked,
     request: Outgoing<RequestOf<Asked>>,
@@ -102,7 +112,7 @@ export class Sight {
     ) as never;
   }
 
-  /** Of the others, as they were some seconds ago. */
+  /** Runs a member operation on all other members. The responses are cached for a few seconds. */
   others<Asked extends keyof typeof MEMBER>(
     name: Asked,
     request: Outgoing<RequestOf<Asked>>,
@@ -115,17 +125,23 @@ export class Sight {
     });
   }
 
-  /** Whether he, or somebody like him, asks for that for the first time. */
+  /**
+   * Returns whether this is the first request for `key` by this user or one with the same
+   * identities.
+   */
   isFirst(question: string): boolean {
     return this.#memory.isFirst(question);
   }
 
-  /** When something began that has lasted for so long by now; undefined: nobody knows for how long. */
+  /**
+   * Returns when a condition began, given that it has lasted `forMs` so far. `forMs` is undefined
+   * if the duration is unknown.
+   */
   began(what: string, forMs?: number): number {
     return this.#memory.began(what, this.time, forMs);
   }
 
-  /** What costs more than a look: as it was some seconds ago. */
+  /** Returns the cached result of an expensive `load`, which may be a few seconds old. */
   lately<Found>(question: string, ask: () => Promise<Found>): Promise<Found> {
     return this.#memory.lately(question, AGE_MS_MAX, ask);
   }
@@ -135,9 +151,12 @@ function unlessDenied(error: unknown): undefined {
   if (!isRollcallError(error, 'DENIED')) throw error;
 }
 
-/** Clocks are set by less, and nothing ends and begins again within it. */
+/**
+ * Start times closer than this count as the same. Clock adjustments are smaller, and no condition
+ * clears and recurs within it.
+ */
 const SAME_MS = 1_000;
-/** What was not seen for so long was over meanwhile. */
+/** A condition that has not been observed for this long is considered to have cleared. */
 const FORGOTTEN_MS = 10_000;
 
 interface Kept {
@@ -146,14 +165,15 @@ interface Kept {
 }
 
 /**
- * What takes more than a look at this member's own state: asked for again when it is old, while what was answered last is still shown.
- * So a view never waits for a member that hangs, but the first time.
+ * Stale-while-revalidate cache for data that costs more than a read of local state. An old entry is
+ * refreshed in the background while its last result is still served, so a view waits for a hung
+ * member only the first time.
  */
 export class Memory {
   readonly #clock: Clock;
-  /** By the question; what was asked for last comes last. */
+  /** The entries by key, in LRU order with the most recently used last. */
   readonly #kept = new Recent<string, Kept>(PAGE_ANSWERS_MAX);
-  /** How often something new was answered. */
+  /** The number of loads that have completed. */
   news = 0;
 
   readonly #began = new Map<string, { readonly since: number; readonly seenAt: number }>();
@@ -165,8 +185,9 @@ export class Memory {
   }
 
   /**
-   * When something began that lasts: the same each time, or nothing would ever stay as it is. `forMs`: for how long it has lasted by
-   * `time`; undefined: nobody knows, so it began when it was seen first.
+   * Returns a stable start time for an ongoing condition; otherwise every rebuild of a view would
+   * differ. `forMs` is how long the condition has lasted at `time`. If it is undefined, the
+   * condition began when it was first observed.
    */
   began(what: string, time: number, forMs: number | undefined): number {
     const known = this.#began.get(what);
@@ -186,7 +207,10 @@ export class Memory {
     return isFirst;
   }
 
-  /** `ask` is called when the last answer is older than `ageMsMax`. */
+  /**
+   * Returns the cached result for `key`. Calls `load` if there is none or it is older than
+   * `ageMsMax`.
+   */
   lately<Answer>(question: string, ageMsMax: number, ask: () => Promise<Answer>): Promise<Answer> {
     const nowMs = this.#clock.nowMs();
     const known = this.#kept.get(question);
@@ -200,7 +224,7 @@ export class Memory {
         kept.answer = asked;
         this.news++;
       },
-      // Whoever waits for it hears why; the next one asks again.
+      // Any waiting caller gets the error; drop the entry so that the next call retries.
       () => this.#kept.delete(question),
     );
     return kept.answer as Promise<Answer>;

@@ -1,4 +1,7 @@
-/** Who has left a service, whether he is back, and why: a list that merely gets shorter hides the cause. */
+/**
+ * Lists the instances that have left a service, why, and whether they are back. A list that only
+ * gets shorter would hide the cause.
+ */
 
 import { adviseOn, describeReason } from '../../../format/reasons.js';
 import { asSentence } from '../../../format/sentence.js';
@@ -6,7 +9,7 @@ import type { Departure } from '../../../model/audit-records.js';
 import type { GoneRow } from '../../../model/ui-views.js';
 import type { Sight } from './data-source.js';
 
-/** Newest first; each once. */
+/** Returns the latest departure of each instance since the given time, newest first. */
 export async function goneFrom(sight: Sight, service: string, since: number): Promise<GoneRow[]> {
   const found = await sight.glimpse({ type: 'departures', service, id: '' }, 'departures');
   const late = (found?.departures ?? []).filter(({ time }) => time >= since).reverse();

@@ -1,4 +1,4 @@
-/** What has happened, in the words of `rollcall events`. */
+/** Builds the web UI's list of recent events, worded as in `rollcall events`. */
 
 import {
   describeEvent,
@@ -19,17 +19,18 @@ import { numberOf, placeOf, type Query } from './query.js';
 export interface Past {
   /** Newest first. */
   readonly events: readonly PastEvent[];
-  /** All that answered have seen everything since then. */
+  /** The time since which every responding member has a complete record. */
   readonly seenSince: number;
-  /** Members that did not answer. */
+  /** The members that did not respond. */
   readonly silent: readonly string[];
-  /** What he who looks may not see, in a sentence; empty: he sees everything. */
+  /** A sentence on what the user may not see, or empty if nothing is hidden. */
   readonly unseen: string;
 }
 
-/** `since`: milliseconds since 1970. */
+/** Returns the events of all members since `since`, in Unix milliseconds. */
 export async function pastSince(sight: Sight, since: number): Promise<Past> {
-  // Of the others it is asked for less often, so they are asked for more than is shown.
+  // Round down to the minute for the other members, so that their responses can be cached. The
+  // excess is filtered out below.
   const from = Math.floor(since / 60_000) * 60_000;
   const [own, others, acts] = await Promise.all([
     sight.own('Events', { since }),
@@ -44,7 +45,8 @@ export async function pastSince(sight: Sight, since: number): Promise<Past> {
   const events = await tellStayed(async (service) => (await sight.roll(service)).instances, merged);
   const hasAll = own !== undefined && acts !== undefined;
   return {
-    // What went on until then stands there: who left and came back in the middle of a crowd would look gone.
+    // Sort by last occurrence. Otherwise an instance that left and returned during a bulk change
+    // would appear to be gone.
     events: events.reverse().sort((a, b) => endOf(b) - endOf(a)),
     seenSince: Math.max(0, ...members.map((one) => one.since)),
     silent: own === undefined ? [] : others.silent,
@@ -55,7 +57,7 @@ export async function pastSince(sight: Sight, since: number): Promise<Past> {
 const UNSEEN =
   'Events of instances and members are shown in the default namespace, to those who may operate the cluster.';
 
-/** Undefined where he may not see them. */
+/** Returns the audit entries since the given time, or undefined if the user may not see them. */
 async function actsSince(sight: Sight, since: number): Promise<ShownAct[] | undefined> {
   const acts: ShownAct[] = [];
   let before = NO_INDEX;
@@ -70,7 +72,10 @@ async function actsSince(sight: Sight, since: number): Promise<ShownAct[] | unde
   }
 }
 
-/** When it happened last: a crowd grows for up to a minute, and a log repeats itself. */
+/**
+ * Returns the time of an event's last occurrence. A bulk change grows for up to a minute, and a log
+ * event can repeat.
+ */
 export function endOf(event: PastEvent): number {
   return 'until' in event ? event.until : event.time;
 }
@@ -91,7 +96,7 @@ function keyOf(event: PastEvent): string {
   return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
 }
 
-/** Acts on instances name them as "service/id". */
+/** Operator actions on instances, whose subject is "service/id". */
 const ON_INSTANCES = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
 const ON_VALUES = new Set(['change', 'delete', 'forget', 'quota']);
 
@@ -109,7 +114,10 @@ function whereSeen(event: PastEvent): string {
   return only ? `${placeOf(services[0]!.value)}${tab}` : '';
 }
 
-/** Names may hold what has a meaning in addresses. */
+/**
+ * Returns the UI route of a node. Path segments are encoded because they may contain URL
+ * metacharacters.
+ */
 function placeOfValue(path: string): string {
   return `values${path.split('/').map(encodeURIComponent).join('/')}`;
 }

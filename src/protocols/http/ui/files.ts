@@ -1,4 +1,7 @@
-/** The page itself: files that the build has made. Everybody gets them, since whoever has shown nothing yet must see where to sign in. */
+/**
+ * Serves the static files of the web UI. They need no authentication, because a user without a
+ * credential must reach the sign-in form.
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +10,10 @@ import { RollcallError } from '../../../model/errors.js';
 import type { Exchange } from '../auth.js';
 import { problem } from '../problem.js';
 
-/** In the package's own folder, whether this runs as it was compiled, bundled or written. */
+/**
+ * This module's path, used to find the package root whether it runs compiled, bundled or from
+ * source.
+ */
 const HERE = fileURLToPath(import.meta.url);
 export const PACKAGE = HERE.slice(
   0,
@@ -20,18 +26,18 @@ const TYPES: Readonly<Record<string, string>> = {
   css: 'text/css; charset=utf-8',
   svg: 'image/svg+xml',
 };
-/** Names of what the build makes: nothing else can be asked for. */
+/** Matches the file names that the build produces. No other file can be requested. */
 const ASSET = /^[\w-]+\.(js|css|svg)$/;
 
 const GUARD = {
   'content-security-policy': "default-src 'self'; frame-ancestors 'none'; base-uri 'none'",
   'x-content-type-options': 'nosniff',
-  // The page's own address says at sign-in where its cookie belongs.
+  // Sign-in needs the Referer header to determine the cookie's path.
   'referrer-policy': 'same-origin',
 };
 
 export function servePage(app: Hono<Exchange>, folder = BUILT): void {
-  // Relative, as all of the page is: a proxy may have put anything before it.
+  // The redirect is relative, like all URLs of the web UI, because a proxy may add a path prefix.
   app.get('/ui', (c) => c.body(null, 302, { location: 'ui/' }));
   app.get('/ui/', (c) =>
     send(c, join(folder, 'index.html'), {
@@ -45,7 +51,7 @@ export function servePage(app: Hono<Exchange>, folder = BUILT): void {
     if (type === undefined) return nothingHere(c);
     return send(c, join(folder, 'assets', name), {
       'content-type': TYPES[type]!,
-      // Their names change with them.
+      // Asset names contain a content hash, so they can be cached forever.
       'cache-control': 'public, max-age=31536000, immutable',
     });
   });

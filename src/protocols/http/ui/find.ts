@@ -1,4 +1,7 @@
-/** One search over everything: also over those that have left, since whoever looks for his server types its name. */
+/**
+ * The web UI's global search. It includes departed instances, because a user looking for a missing
+ * server types its name.
+ */
 import { SERVICES_ROOT } from '../../../codec/instance.js';
 import { PAGE_FOUND_MAX } from '../../../model/limits.js';
 import { ROOT } from '../../../model/path.js';
@@ -32,7 +35,10 @@ export async function findView(
   };
 }
 
-/** By id, address and tags; the name of a service has found the service itself. */
+/**
+ * Searches instances by ID, address and tags. Matches on the service name alone are omitted, since
+ * the service itself is listed.
+ */
 async function instancesWith(sight: Sight, find: string): Promise<FindView['instances']> {
   const text = find.toLowerCase();
   const { children } = await search(sight, SERVICES_ROOT, find);
@@ -43,7 +49,7 @@ async function instancesWith(sight: Sight, find: string): Promise<FindView['inst
     .slice(0, PAGE_FOUND_MAX);
 }
 
-/** Each once, and only who is not back. */
+/** Returns the latest matching departure of each instance that has not registered again. */
 async function goneWith(sight: Sight, find: string): Promise<FindView['gone']> {
   const found = await sight.glimpse({ type: 'left', find }, 'departures');
   const known = new Set<string>();

@@ -7,7 +7,10 @@ import { type Exchange, isOfPage, type Visitors } from '../auth.js';
 import { problem } from '../problem.js';
 import { jsonOf, type Request } from '../routes/request.js';
 
-/** These routes come before authentication: their clients have no valid credential yet. */
+/**
+ * Adds the sign-in and sign-out routes. They precede authentication, because their clients have no
+ * valid credential yet.
+ */
 export function serveSession(app: Hono<Exchange>, visitors: Visitors): void {
   app.post('/ui/session', async (c) => {
     const request = c.env.incoming!;
@@ -37,7 +40,7 @@ export function serveSession(app: Hono<Exchange>, visitors: Visitors): void {
   });
 }
 
-/** The characters of tokens and JWTs. The length bounds the size of a session. */
+/** Matches the characters of tokens and JWTs. The length limit bounds the size of a session. */
 const TOKEN = /^[\w.~+/=-]{1,4000}$/;
 
 function placeProblem(c: Request): RollcallError | undefined {
@@ -48,13 +51,19 @@ function placeProblem(c: Request): RollcallError | undefined {
   return invalid('the content type must be application/json');
 }
 
-/** Over plain HTTP a browser would not keep one that is marked as secure. */
+/**
+ * Returns the session cookie's attributes. `Secure` is set only for HTTPS, because a browser would
+ * not store such a cookie over plain HTTP.
+ */
 function termsOf(c: Request): string {
   const isSecure = c.req.header('origin')?.startsWith('https:') === true;
   return `; Path=${prefixOf(c)}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`;
 }
 
-/** What stands before `ui/` in the browser: a proxy may have taken it off. */
+/**
+ * Returns the path prefix before `ui/` as the browser sees it. It comes from the Referer, because a
+ * proxy may have stripped it.
+ */
 function prefixOf(c: Request): string {
   const [, path = '/'] =
     /^https?:\/\/[^/]+(\/(?:[\w.~%-]+\/)*)ui\//.exec(c.req.header('referer') ?? '') ?? [];

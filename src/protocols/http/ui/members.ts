@@ -1,4 +1,7 @@
-/** How the members stand, by what each says of itself and what the one here hears of it. */
+/**
+ * Builds the web UI's view of member health, from each member's own status and this member's
+ * knowledge of it.
+ */
 
 import {
   behindOf,
@@ -35,7 +38,7 @@ export async function pictureOf(sight: Sight): Promise<Picture | undefined> {
   });
   const heardBy = own.name;
   const members = known.members.map((member): MemberView => {
-    // What it said some seconds ago does not count when it has fallen silent since.
+    // Ignore a cached status if the member has become unreachable since.
     const isHeard = member.role !== 'unreachable';
     const view = isHeard ? views.find(({ name }) => name === member.name) : undefined;
     return {
@@ -49,7 +52,10 @@ export async function pictureOf(sight: Sight): Promise<Picture | undefined> {
   return { standing: views[0]!, members };
 }
 
-/** What may fail now; empty: he who looks may not know. */
+/**
+ * Describes how many member failures the cluster can tolerate. Empty if the user may not see the
+ * cluster status.
+ */
 export function survivalIn(picture: Picture | undefined): string {
   if (picture === undefined) return '';
   const { standing, members } = picture;
@@ -59,7 +65,7 @@ export function survivalIn(picture: Picture | undefined): string {
   return asSentence(text.startsWith('survives') ? `the cluster ${text}` : text);
 }
 
-/** Since when this member has had no leader; 0: it has one. */
+/** Returns the time since which this member has had no leader, or 0 if it has one. */
 export function leaderlessSince(sight: Sight): number {
   const { hasQuorum, confirmationAgeMs, uptimeMs } = sight.service.status();
   return hasQuorum ? 0 : sight.began('no leader', Math.min(confirmationAgeMs, uptimeMs));
@@ -67,7 +73,7 @@ export function leaderlessSince(sight: Sight): number {
 
 const WHAT_TO_DO = { cause: 'cluster', causeText: 'What to do' };
 
-/** Of the members themselves, the worst first. */
+/** Returns the problems of the cluster's members, most severe first. */
 export function memberProblems(sight: Sight, { standing, members }: Picture): Problem[] {
   const { isCorrupt } = sight.service.status();
   const survival = describeFailures(standing, members);
@@ -84,10 +90,11 @@ export function memberProblems(sight: Sight, { standing, members }: Picture): Pr
   for (const row of members) {
     const { name } = row.member;
     const what = isAbsent(row) ? 'does not answer' : otherTrouble(row, standing, sight.time);
-    // Without a leader nobody follows one.
+    // Without a leader, no member can be following one, so report only unreachable members.
     if (what === undefined || (since > 0 && !isAbsent(row))) continue;
     const from = silentSince(sight, name);
-    // What it said of itself may be some seconds old, as that it had no leader when another one was elected.
+    // The member's status may be a few seconds old; for example, it may still report no leader just
+    // after an election.
     if (!isAbsent(row) && sight.time - from < AGE_MS_MAX) continue;
     const isKnown = since === 0 && !isHalfTold(standing, members);
     const text = isKnown ? `${name} ${what}: ${survival}` : `${name} ${what}`;
@@ -118,7 +125,10 @@ function silentSince(sight: Sight, name: string): number {
   return sight.began(`trouble of ${name}`, forMs);
 }
 
-/** One that hears too few may be cut off itself, while the others work. */
+/**
+ * Describes the lack of a leader. A member that reaches too few voters may itself be partitioned
+ * while the others work.
+ */
 function describeLeaderless(name: string, members: readonly MemberView[]): string {
   const voters = members.filter(({ member }) => member.voter);
   const heard = voters.filter((row) => !isAbsent(row)).length;

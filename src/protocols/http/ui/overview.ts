@@ -1,4 +1,4 @@
-/** The first view: what is wrong, since when, and what has changed. */
+/** Builds the web UI's overview: current problems, when they began, and recent changes. */
 import { compareHealth } from '../../../model/service-health.js';
 import type { NowView, Problem, ServiceRow } from '../../../model/ui-views.js';
 import { callsOf, failingSince, slowProblems } from './calls.js';
@@ -35,7 +35,7 @@ export async function nowView(sight: Sight): Promise<Omit<NowView, 'frame'>> {
     problems: problems.slice(0, LINES_MAX),
     problemsInAll: problems.length,
     services: services.length,
-    // Who drains or starts is counted as that.
+    // Draining and starting instances are counted under their own states, not as missing.
     counts: { ...sumOf(services), missing: sum(services.map(absentIn)) },
     ...(calls.all && { calls: calls.all }),
     callsSilent: calls.silent,
@@ -51,7 +51,10 @@ function absentIn({ expected, instances }: ServiceRow): number {
   return Math.max(0, expected - instances);
 }
 
-/** A broken cluster comes first, and a cluster that is only at risk comes last. */
+/**
+ * Orders problems by severity: a broken cluster comes first, and a cluster that is only at risk
+ * comes last.
+ */
 function worstFirst(ofMembers: readonly Problem[], ofServices: readonly Problem[]): Problem[] {
   const broken = [...ofMembers, ...ofServices].filter(({ level }) => level === 'broken');
   return [...broken, ...[...ofServices, ...ofMembers].filter(({ level }) => level === 'risk')];

@@ -1,9 +1,9 @@
-/** What the query of a view says. */
+/** The query parameters of a web UI view. */
 import { invalid } from '../../../model/errors.js';
 
 export type Query = Readonly<Record<string, string>>;
 
-/** 0 where nothing is said. */
+/** Parses a non-negative integer parameter. Returns 0 if it is absent. */
 export function numberOf(text = '0'): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
   throw invalid(`"${text}" is no whole number`);

@@ -1,4 +1,4 @@
-/** What the page asks a member for: views, each as JSON or as a stream. */
+/** The routes that serve the web UI's views, each as JSON or as an event stream. */
 
 import type { Context, Hono } from 'hono';
 import { holderOf } from '../../../admission/fair-share.js';
@@ -12,7 +12,7 @@ import type { Parts } from '../routes/route.js';
 import type { PageParts } from './data-source.js';
 import { isViewName, type Made, Makings, type Wanted } from './view-cache.js';
 
-/** Gives what ends the streams. */
+/** Adds the view routes. Returns a function that closes their streams. */
 export function serveViews(app: Hono<Exchange>, parts: Parts): () => void {
   const makings = new Makings(parts);
   const streams = new Streams(makings, parts.streams);
@@ -43,7 +43,10 @@ function wantedBy(
   return { ...view, looker, holder: holderOf(visitor.identities) };
 }
 
-/** Where no rule speaks of his address, he sees what all see who have shown the same. */
+/**
+ * Returns the identities that determine what a client sees. Its address is dropped if no rule
+ * refers to it, so that clients with the same credentials share cached views.
+ */
 function identitiesOf({ identities }: Visitor, { context }: PageParts): readonly string[] {
   const { service } = context;
   const [address = '', ...proven] = identities;
@@ -51,18 +54,23 @@ function identitiesOf({ identities }: Visitor, { context }: PageParts): readonly
   return isOpen || service.access.isStranger([address]) ? proven : identities;
 }
 
-/** Somebody looks at the time of the last byte, and acts by what he sees: it is never much older than now. */
+/**
+ * The heartbeat interval of view streams. It is short because the UI judges freshness by the last
+ * byte received, and users act on what they see.
+ */
 const ALIVE_MS = 1_000;
 
-/** Pages go to another member at once. */
+/** The event that tells the web UI to switch to another member immediately. */
 const GOING = 'event: going\ndata: {}\n\n';
 
-/** Encoded once for all who get it. */
+/** Encodes a view as a server-sent event, once for all clients that receive it. */
 const eventOf = madeOnce(({ tag, text }: Made) =>
   encodeText(`event: view\nid: ${tag}\ndata: ${text}\n\n`),
 );
 
-/** Views as streams of events. Nobody has a queue: who takes nothing for a while gets the newest view next. */
+/**
+ * Streams views as server-sent events. Nothing is queued: a slow client skips to the newest view.
+ */
 class Streams {
   readonly #makings: Makings;
   readonly #parts: StreamParts;
@@ -73,7 +81,7 @@ class Streams {
     this.#parts = parts;
   }
 
-  /** Rejects with why there is nothing to see. */
+  /** Opens a stream of the view. Rejects if the view cannot be built. */
   open(c: Context<Exchange>, wanted: Wanted): Promise<Response> {
     const stream = new EventStream(c, this.#parts, ALIVE_MS);
     let latest: Made | undefined;
@@ -89,7 +97,7 @@ class Streams {
         tell();
       },
       fail: (error) => {
-        // One that shuts down refuses what it is asked a moment before its pages are told.
+        // A member that is shutting down rejects reads just before it notifies its UI clients.
         const isLeaving = told !== undefined && isRollcallError(error, 'UNAVAILABLE');
         if (isLeaving) stream.end(GOING);
         else stream.fail(asProblem(error));
@@ -104,7 +112,7 @@ class Streams {
     return stream.answer;
   }
 
-  /** The member stops: pages go to another one at once. */
+  /** Closes all streams on shutdown, telling each web UI to switch to another member. */
   close(): void {
     for (const stream of this.#open) stream.end(GOING);
   }

@@ -1,4 +1,4 @@
-/** One service: its instances, who left lately, and who calls it. */
+/** Builds the web UI's view of one service: its instances, recent departures and callers. */
 
 import { serviceProblem } from '../../../api/catalog.js';
 import { describeStep, isOver, rolloutOf, stepStatus } from '../../../catalog/rollout.js';
@@ -83,7 +83,7 @@ function problemsFirst(a: Instance, b: Instance): number {
   return rank(a) - rank(b) || (a.id < b.id ? -1 : 1);
 }
 
-/** A tag as "version=7". */
+/** Returns whether an instance matches the view's filters. `tag` has the form "version=7". */
 function isWanted(
   instance: Instance,
   { find = '', state = '', tag = '', zone = '' }: Query,
@@ -151,7 +151,8 @@ async function callersOf(
   }
   const { answers, silent } = await sight.others('Callers', request);
   const told = [own, ...answers].flatMap(({ callers }) => callers as readonly Caller[]);
-  // Without an address it is the list that a member keeps for whoever asks over HTTP, this page among them.
+  // Omit callers without an address. Those are the member's own watches on behalf of HTTP clients,
+  // including the web UI.
   const all = told.filter(({ identities }) => identities.some(isAddress));
   const isBehind = ({ state }: Caller): boolean => state !== 'current';
   const callers = all

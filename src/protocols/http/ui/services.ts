@@ -1,4 +1,7 @@
-/** Services in rows: how many of their instances are UP, since when, and how calls to them go. */
+/**
+ * Builds the web UI's service list: how many instances of each service are UP, since when, and its
+ * call statistics.
+ */
 
 import { withMissing } from '../../../api/catalog.js';
 import { describeHealthReason, describeServiceHealth } from '../../../format/service-health.js';
@@ -11,10 +14,13 @@ import { callsOf } from './calls.js';
 import type { Sight } from './data-source.js';
 import { numberOf, placeOf, type Query } from './query.js';
 
-/** Until somebody has asked for a service its instances are not counted: that takes a member some milliseconds for so many services. */
+/**
+ * The page size for the first listing. Instances are counted lazily on first request, which takes a
+ * few milliseconds for this many services.
+ */
 const AT_FIRST = 25;
 
-/** In the order of their names. */
+/** Returns a row for every service, sorted by name. */
 export async function allServices(sight: Sight): Promise<ServiceRow[]> {
   const rows: ServiceRow[] = [];
   const limit = sight.isFirst('services') ? AT_FIRST : 0;

@@ -1,4 +1,7 @@
-/** Nodes of the tree as values: what one holds, who wrote it, what stood there before, and where something is found. */
+/**
+ * Builds the web UI's view of a tree node: its value, author, value history and children, and
+ * search below it.
+ */
 import { isUtf8 } from 'node:buffer';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
 import type { NodeVersion } from '../../../model/audit-records.js';
@@ -53,7 +56,7 @@ async function valueAt(sight: Sight, path: string): Promise<Value | undefined> {
   };
 }
 
-/** Undefined: it is none, or too long for a view. */
+/** Returns the node's value as text, or undefined if it is not UTF-8 or is too large for a view. */
 function textOf(node: TreeNode | undefined): string | undefined {
   if (node === undefined || node.data.length > PAGE_VALUE_BYTES_MAX || !isUtf8(node.data))
     return undefined;
@@ -71,7 +74,10 @@ async function childrenOf(sight: Sight, path: string, after: string): Promise<Fo
   return { children: nodes.map(rowOf), hasMore: found?.more ?? false };
 }
 
-/** Servers have a page of their own. */
+/**
+ * Returns whether the path is the root of the catalog, which the tree view hides because services
+ * have their own view.
+ */
 function isRoll(path: string): boolean {
   return path === SERVICES_ROOT;
 }
@@ -80,7 +86,7 @@ function rowOf({ path, stat }: TreeNode): Found['children'][number] {
   return { path, children: stat.childCount, bytes: stat.dataLength };
 }
 
-/** Over the names of all values; below a path, over what they hold too. */
+/** Searches nodes by path. Under any path other than the root, it also searches their values. */
 export async function search(sight: Sight, path: string, find: string): Promise<Found> {
   return sight.lately(`search ${JSON.stringify([path, find])}`, async () => {
     const text = find.toLowerCase();

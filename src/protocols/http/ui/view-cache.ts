@@ -1,6 +1,7 @@
 /**
- * One making of a view serves all who look at the same with the same rights. Nothing is made while nobody looks, never more often than
- * twice a second, and so seldom that all of it together takes a small share of a processor.
+ * Cache of web UI views. One build of a view is shared by all users who request it with the same
+ * permissions. A view is built only while it is requested, at most twice a second, and rarely
+ * enough that all builds together use a small share of one CPU.
  */
 import { createHash } from 'node:crypto';
 import { mayHaveMore, Tally } from '../../../admission/fair-share.js';
@@ -48,18 +49,18 @@ export interface Wanted {
   readonly name: ViewName;
   readonly query: Query;
   readonly looker: Looker;
-  /** To whom the view is counted (`fair-share.ts`). */
+  /** The quota key that the cached view counts against (see `admission/fair-share.ts`). */
   readonly holder: string;
 }
 
 export interface Made {
-  /** As JSON. */
+  /** The view, serialized as JSON. */
   readonly text: string;
-  /** The same as long as nothing but the time has changed. */
+  /** The view's ETag. It stays the same as long as only the time and revision change. */
   readonly tag: string;
 }
 
-/** Told of each other making; of an error once, which ends it. */
+/** Receives each changed build of a view, or a single error that ends the subscription. */
 export interface Follower {
   show(made: Made): void;
   fail(error: unknown): void;
@@ -69,7 +70,7 @@ export class Makings {
   readonly #parts: PageParts;
   readonly #makings = new Map<string, Making>();
   readonly #memories = new Map<string, Memory>();
-  /** How many makings each has begun. */
+  /** The number of cached views created by each quota key. */
   readonly #held = new Tally();
   #stopSweeping: Cancel | undefined;
 
@@ -81,7 +82,7 @@ export class Makings {
     return this.#of(wanted).look();
   }
 
-  /** Until the function that this gives is called. */
+  /** Subscribes to a view. Returns a function that unsubscribes. */
   follow(wanted: Wanted, follower: Follower): () => void {
     return this.#of(wanted).follow(follower);
   }
@@ -138,11 +139,17 @@ interface Terms {
   readonly parts: PageParts;
   readonly wanted: Wanted;
   readonly memory: Memory;
-  /** A making pauses so many times as long as it took. */
+  /**
+   * Returns the factor by which a build's CPU time is multiplied to get the pause before the next
+   * build.
+   */
   readonly room: () => number;
 }
 
-/** While nothing is written, calls and other members still have news. */
+/**
+ * How often a view is rebuilt even without writes, since call statistics and the status of other
+ * members still change.
+ */
 const LOOK_AGAIN_MS = 2_000;
 
 class Making {
@@ -152,11 +159,14 @@ class Making {
   readonly #followers = new Set<Follower>();
   #isUnderWay = false;
   #latest: Promise<Made> | undefined;
-  /** What all followers have been told: somebody else may have had a newer one made. */
+  /**
+   * The ETag last sent to all subscribers. A one-off request may have triggered a newer build
+   * since.
+   */
   #told = '';
   #madeAtMs = Number.NEGATIVE_INFINITY;
   #pauseMs = PAGE_PAUSE_MS;
-  /** What the last one was made of. */
+  /** The fingerprint of the inputs of the last build. */
   #basis = '';
   #cancel: Cancel | undefined;
 
@@ -205,7 +215,10 @@ class Making {
     this.#cancel = undefined;
   }
 
-  /** Whoever came while a view was made has begun to wait already: there is one timer for all. */
+  /**
+   * Schedules the next refresh. It cancels any timer started by a subscriber that arrived during
+   * the build, so that there is only one.
+   */
   #rest(): void {
     this.close();
     if (this.#followers.size === 0) return;
@@ -226,7 +239,7 @@ class Making {
     this.#rest();
   }
 
-  /** Whatever a view shows that changes at once. */
+  /** Returns a fingerprint of the inputs whose changes a view must show immediately. */
   #basisNow(): string {
     const { service } = this.#terms.parts.context;
     const { self, leader, hasQuorum } = service.status();
@@ -234,7 +247,7 @@ class Making {
     return JSON.stringify([self.appliedIndex, leader, hasQuorum, heard, this.memory.news]);
   }
 
-  /** One that takes long is not begun a second time. */
+  /** Rebuilds the view, or returns the build that is already in progress. */
   #renew(): Promise<Made> {
     if (this.#isUnderWay) return this.#latest!;
     this.#isUnderWay = true;
@@ -274,7 +287,10 @@ function subjectOf({ name, query }: Wanted): string {
   return name === 'service' ? servicePath(query.name ?? '') : SERVICES_ROOT;
 }
 
-/** By the whole process, which does other things too while a view waits for its answers: so it is too much rather than too little. */
+/**
+ * Returns the CPU time of the whole process. It includes other work done while the view waited for
+ * responses, so it errs on the high side.
+ */
 function workedMs(before: NodeJS.CpuUsage): number {
   const { user, system } = process.cpuUsage(before);
   return (user + system) / 1_000;

@@ -1,10 +1,13 @@
-/** What stands around every view: who looks, through which member, and what he may do. */
+/**
+ * Builds the metadata sent with every web UI view: the user, the member serving it, and the user's
+ * permissions.
+ */
 import { DEFAULT_NAMESPACE, fullPath, rootFor } from '../../../model/namespace.js';
 import type { Frame } from '../../../model/ui-views.js';
 import type { Sight } from './data-source.js';
 import { leaderlessSince } from './members.js';
 
-/** `subject`: path of what the view shows. */
+/** Builds a view's metadata. `subject` is the path of the node that the view shows. */
 export function frameOf(sight: Sight, subject: string): Frame {
   const { service, time } = sight;
   const { cluster, history, self, accessMode } = service.status();
@@ -18,7 +21,7 @@ export function frameOf(sight: Sight, subject: string): Frame {
     clusterId: history.lineage,
     namespace: namespace || DEFAULT_NAMESPACE,
     member: self.name,
-    // With or without TLS, as this page has come.
+    // Protocol-relative URLs, so that they use TLS only if the current page does.
     others: others.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
     time,
     revision: self.appliedIndex,
@@ -33,7 +36,10 @@ export function frameOf(sight: Sight, subject: string): Frame {
   };
 }
 
-/** Until rules say who may do what, whoever sits at the member's own machine may do everything there, and others only look. */
+/**
+ * Returns whether the user may perform an action on a path. Until access rules are enforced, users
+ * on the member's own machine may do everything and others may only read.
+ */
 export function mayDo(
   { service, looker }: Sight,
   verb: 'write' | 'operate',

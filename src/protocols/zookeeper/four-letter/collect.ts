@@ -1,4 +1,7 @@
-/** What the four-letter words tell, gathered from the service, the connections and the counts of this door. */
+/**
+ * Collects the statistics that ZooKeeper's four-letter words report, from the member's service and
+ * the adapter's connections and counters.
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { arch, hostname, release, type as system } from 'node:os';
 import type { CallContext } from '../../../api/fault-isolation.js';
@@ -12,7 +15,10 @@ import type { Ports } from '../../environment.js';
 import type { ZooKeeperContext } from '../context.js';
 import type { DescriptorFacts, OwnerFacts, WatcherFacts, WordFacts } from './stats.js';
 
-/** `port`: where the word came in. */
+/**
+ * Collects the statistics for one four-letter word. `port` is the local port on which it was
+ * received.
+ */
 export async function gather(
   context: ZooKeeperContext,
   { word, port }: { readonly word: string; readonly port: number },
@@ -22,7 +28,7 @@ export async function gather(
   const status = service.status();
   const connections = [...context.connections].map(({ facts }) => facts);
   return {
-    // What it counts: nodes, sessions, bytes.
+    // The status supplies the counts of nodes, sessions and bytes.
     ...status,
     version: status.self.version,
     mode: modeOf(status),
@@ -48,7 +54,10 @@ function* watchersOf({ connections }: ZooKeeperContext): Iterable<WatcherFacts> 
   for (const { watchCount, watcher } of connections) if (watchCount > 0) yield watcher;
 }
 
-/** As Linux tells it. */
+/**
+ * Returns the open and maximum file descriptors from Linux's /proc, or undefined if it is
+ * unavailable.
+ */
 async function countDescriptors(): Promise<DescriptorFacts | undefined> {
   try {
     const [open, limits] = await Promise.all([
@@ -69,7 +78,10 @@ function modeOf(status: ServiceStatus): WordFacts['mode'] {
   return self.role === 'leader' ? 'leader' : 'follower';
 }
 
-/** The first sessions of the cluster, each with the first of its nodes. */
+/**
+ * Returns the first page of the cluster's sessions, each with the first page of its ephemeral
+ * nodes.
+ */
 async function findOwners(context: ZooKeeperContext): Promise<readonly OwnerFacts[]> {
   const read = { type: 'read', consistency: 'session', minRevision: NO_INDEX } as const;
   const page = { after: NO_SESSION, limit: PAGE_NODES_MAX };
@@ -92,14 +104,15 @@ interface Reader {
   unsentBytes(): number;
 }
 
-/** A fraction of a millisecond. */
+/** Number of lines written per event-loop iteration, which takes a fraction of a millisecond. */
 const LINES_AT_ONCE = 1_000;
-/** A reader that takes nothing for so long has gone. */
+/** A client that reads nothing for this long is considered disconnected. */
 const PATIENCE_MS = 10_000;
 
 /**
- * Says the answer to a word: a piece in each turn, and none while its reader is slow. So a list of a million watches
- * holds up nobody, and is never in memory as a whole.
+ * Writes the response to a four-letter word, one chunk per event-loop iteration and with
+ * backpressure. A list of a million watches therefore blocks no other client and is never in memory
+ * as a whole.
  */
 export class Telling {
   readonly #reader: Reader;
@@ -112,7 +125,7 @@ export class Telling {
     this.#ports = ports;
   }
 
-  /** Ends when nearly all of it has left. */
+  /** Writes the lines, and resolves when nearly all of them have been sent. */
   async tell(lines: Iterable<string>): Promise<void> {
     let text = '';
     let count = 0;
@@ -126,12 +139,12 @@ export class Telling {
     await this.#say(text);
   }
 
-  /** Its reader has taken what was written. */
+  /** Called when the client has read the buffered output. */
   drained(): void {
     this.#goOn();
   }
 
-  /** It has left. */
+  /** Stops writing, because the connection has closed. */
   end(): void {
     this.#isOver = true;
     this.#goOn();
@@ -151,7 +164,10 @@ export class Telling {
   }
 }
 
-/** The answers, in order; undefined where there is none: it was refused, or nobody could tell in time. */
+/**
+ * Submits requests under the member's own identity and returns the responses in order. A request
+ * that is rejected or times out yields undefined.
+ */
 export function ask(
   context: CallContext,
   requests: readonly Unnumbered<Request>[],

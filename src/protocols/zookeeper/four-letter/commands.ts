@@ -1,20 +1,25 @@
 /**
- * ZooKeeper's four-letter words, in the formats of 3.8 that monitors read. What a member does not have is left
- * out. What can be long is made line by line, as its reader takes it. Words that reset counters only confirm here: whoever counts has to reset them.
+ * ZooKeeper's four-letter words, in the version 3.8 formats that monitoring tools parse. Values
+ * that a member does not have are omitted. Long responses are generated line by line, as the client
+ * reads them. Words that reset counters only return a confirmation here; the connection does the
+ * reset.
  */
 import { SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
 import type { ConnectionFacts, WordFacts } from './stats.js';
 
-/** Clients read the version to know what a server can do. */
+/** The ZooKeeper version that the adapter reports. Clients use it to detect server features. */
 const SPOKEN = '3.8.0';
 const NOT_SERVING = 'This ZooKeeper instance is not currently serving requests\n';
 
 const READ_ONLY = 'READ-ONLY mode; serving only read-only clients\n';
 
-/** In pieces, a line or so each; some are empty where there was something to count. */
+/**
+ * Formats a word's response, in chunks of about one line. Empty chunks mark work done, so that the
+ * writer can yield to the event loop.
+ */
 type Answer = (facts: WordFacts) => string | Iterable<string>;
 
-/** What ZooKeeper calls the latest request of a connection. */
+/** ZooKeeper's abbreviations for a connection's last operation. */
 const OPERATIONS: Readonly<Record<string, string>> = {
   create: 'CREA',
   delete: 'DELE',
@@ -35,7 +40,7 @@ const OPERATIONS: Readonly<Record<string, string>> = {
   closeSession: 'CLOS',
 };
 
-/** While the member serves anybody. */
+/** The words that are available only while the member is serving requests. */
 const SERVING: ReadonlyMap<string, Answer> = new Map<string, Answer>([
   ['srvr', (facts) => versionLine(facts) + summary(facts)],
   ['stat', stat],
@@ -57,17 +62,23 @@ const ALWAYS: ReadonlyMap<string, Answer> = new Map<string, Answer>([
   ['envi', envi],
 ]);
 
-/** Whether the member lives, and takes changes. */
+/**
+ * Returns whether the word needs no permission. These words reveal only whether the member is alive
+ * and accepts writes.
+ */
 export function isForAnybody(word: string): boolean {
   return word === 'ruok' || word === 'isro';
 }
 
-/** As ZooKeeper puts it, for monitors know that. */
+/** Returns ZooKeeper's exact message for a disallowed word, which monitoring tools recognize. */
 export function notListed(word: string): string {
   return `${word} is not executed because it is not in the whitelist.\n`;
 }
 
-/** The word that was sent where the length of the first frame is expected; undefined: none. */
+/**
+ * Interprets the length prefix of the first frame as a four-letter word. Returns undefined if it is
+ * not one.
+ */
 export function wordOf(length: number): string | undefined {
   const word = String.fromCharCode(
     length >>> 24,
@@ -78,7 +89,7 @@ export function wordOf(length: number): string | undefined {
   return SERVING.has(word) || ALWAYS.has(word) ? word : undefined;
 }
 
-/** undefined: no such word. */
+/** Returns the response to a four-letter word, or undefined if the word is unknown. */
 export function answerWord(word: string, facts: WordFacts): Iterable<string> | undefined {
   const answer = ALWAYS.get(word) ?? SERVING.get(word);
   if (answer === undefined) return undefined;
@@ -110,7 +121,7 @@ function summary(facts: WordFacts): string {
   ].join('\n');
 }
 
-/** As Java prints it: four digits at most, one at least. */
+/** Formats the average latency as Java does, with one to four decimal places. */
 function averageOf({ latency }: WordFacts): string {
   const average = Math.round(latency.average * 10_000) / 10_000;
   return Number.isInteger(average) ? average.toFixed(1) : String(average);
@@ -184,7 +195,7 @@ function mntr(facts: WordFacts): string {
     values.push(['synced_followers', syncedFollowers], ['learners', members - 1]);
     for (const which of ['last', 'min', 'max'] as const)
       values.push([`${which}_proposal_size`, proposals[which]]);
-    // A follower that asks for the leader's state is answered at once.
+    // Always 0, because a follower's sync request is served immediately.
     values.push(['pending_syncs', 0]);
   }
   return values.map(([name, value]) => `zk_${name}\t${value}\n`).join('');
@@ -197,7 +208,7 @@ function sizes({ descriptors, dataBytes }: WordFacts): readonly [string, number]
   return [['max_file_descriptor_count', max], data, ['open_file_descriptor_count', open]];
 }
 
-/** As a member of ZooKeeper's that serves says it. */
+/** Returns the `peer_state` metric as a serving ZooKeeper member reports it. */
 function peerState({ mode }: WordFacts): readonly [string, string][] {
   if (mode === 'leader') return [['peer_state', 'leading - broadcast']];
   return mode === 'follower' ? [['peer_state', 'following - broadcast']] : [];
@@ -250,7 +261,9 @@ function* listed(title: string, lines: Iterable<string>): Iterable<string> {
   for (const line of lines) yield `\t${line}\n`;
 }
 
-/** As a follower says it: only a leader knows when a session would end. */
+/**
+ * Formats `dump` as a ZooKeeper follower does, without expiry times, which only the leader knows.
+ */
 function* dump({ owners, connections }: WordFacts): Iterable<string> {
   const owning = owners.filter(({ paths }) => paths.length > 0);
   yield `SessionTracker dump:\nGlobal Sessions(${owners.length}):\n`;

@@ -1,64 +1,70 @@
 /**
- * What the four-letter words tell of a member, as plain values. A getter will do where a value is dear: each
- * word reads only what it tells.
+ * The member statistics that the four-letter words report. An expensive value may be a getter,
+ * since each word reads only the values it prints.
  */
 
 export interface WordFacts {
   /** Version of this software, as in "1.2.3". */
   readonly version: string;
-  /** Read-only: without a quorum. undefined: the member serves nothing now, and says only that. */
+  /**
+   * The server mode. 'read-only' means there is no quorum. Undefined means the member is not
+   * serving requests, and reports only that.
+   */
   readonly mode: 'leader' | 'follower' | 'read-only' | undefined;
   readonly zxid: number;
   readonly nodes: number;
   readonly ephemerals: number;
   readonly dataBytes: number;
   readonly sessions: number;
-  /** At the leader: bytes of what it has proposed; −1: nothing yet. */
+  /** On the leader, the sizes of its proposals in bytes, or −1 if there have been none. */
   readonly proposals: { readonly last: number; readonly min: number; readonly max: number };
   readonly members: number;
   readonly sessionTimeoutMsMax: number;
-  /** At the leader: the others that it reaches and that keep up. */
+  /** On the leader, the number of followers that are reachable and keeping up. */
   readonly syncedFollowers: number;
   readonly uptimeMs: number;
-  /** Requests not answered yet. */
+  /** The number of requests waiting for a response. */
   readonly outstanding: number;
-  /** Frames from and to clients, and what answers took, since the start or the latest "srst". */
+  /**
+   * Frames received from clients since startup or the last "srst". `sent` and `latency` cover the
+   * same period.
+   */
   readonly received: number;
   readonly sent: number;
   readonly latency: Latency;
   readonly connections: readonly ConnectionFacts[];
-  /** Set by clients of this door. */
+  /** The number of watches set by ZooKeeper clients. */
   readonly watches: number;
-  /** undefined: the system does not say. */
+  /** File descriptor usage, or undefined if the operating system does not report it. */
   readonly descriptors: DescriptorFacts | undefined;
-  /** Connections with a watch. Read as they are told: there may be a million watches. */
+  /** The connections that have a watch. Iterated lazily, because there may be a million watches. */
   readonly watchers: Iterable<WatcherFacts>;
-  /** Of those who own ephemeral nodes or are connected here. */
+  /** The sessions that own ephemeral nodes or are connected to this member. */
   readonly owners: readonly OwnerFacts[];
-  /** On disk. */
+  /** The size of the state on disk, in bytes. */
   readonly stateBytes: number;
   readonly logBytes: number;
   readonly host: HostFacts;
 }
 
-/** Milliseconds. */
+/** Response latency in milliseconds. */
 export interface Latency {
   readonly min: number;
   readonly average: number;
   readonly max: number;
 }
 
-/** Files and connections of this process. */
+/** The file descriptors (files and sockets) of this process. */
 export interface DescriptorFacts {
   readonly open: number;
   readonly max: number;
 }
 
 export interface LastAnswer {
-  /** What was asked, as in "getData"; undefined: it was not understood. */
+  /** The request type, such as "getData", or undefined if the request could not be decoded. */
   readonly type: string | undefined;
   readonly xid: number;
-  /** Monotonic. */
+  /** When the response was sent, by the monotonic clock. */
   readonly atMs: number;
   readonly tookMs: number;
 }
@@ -66,21 +72,27 @@ export interface LastAnswer {
 export interface ConnectionFacts {
   /** HOST:PORT of the client. */
   readonly address: string;
-  /** False while the member takes nothing more from it. */
+  /** Whether the member is reading from the connection. False while it is paused. */
   readonly isRead: boolean;
-  /** Requests not answered yet; frames since it began or the latest "crst". */
+  /**
+   * The number of requests waiting for a response. `received` and `sent` count frames since the
+   * connection opened or the last "crst".
+   */
   readonly queued: number;
   readonly received: number;
   readonly sent: number;
-  /** 0: none yet. The rest is told only of connections with one. */
+  /**
+   * The session ID, or 0 if there is none yet. The remaining fields are reported only for
+   * connections with a session.
+   */
   readonly session: number;
-  /** Milliseconds since 1970. */
+  /** When the connection was opened, in Unix milliseconds. */
   readonly establishedAt: number;
   readonly timeoutMs: number;
   readonly latency: Latency;
-  /** undefined: none yet. */
+  /** The most recent response, or undefined if there has been none. */
   readonly last: LastAnswer | undefined;
-  /** Of the latest answer; 0 before. */
+  /** The zxid of the most recent response, or 0 if there has been none. */
   readonly lastZxid: number;
 }
 
@@ -92,14 +104,17 @@ export interface WatcherFacts {
 export interface OwnerFacts {
   readonly session: number;
   readonly timeoutMs: number;
-  /** Its ephemeral nodes. */
+  /** The paths of the session's ephemeral nodes. */
   readonly paths: readonly string[];
 }
 
 export interface HostFacts {
   readonly name: string;
   readonly port: number;
-  /** Of the operating system, as in Linux, amd64, 6.1.0. */
+  /**
+   * The operating system's name, such as Linux. `architecture` and `release` are, for example,
+   * amd64 and 6.1.0.
+   */
   readonly os: string;
   readonly architecture: string;
   readonly release: string;

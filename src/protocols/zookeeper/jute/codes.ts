@@ -1,4 +1,4 @@
-/** ZooKeeper's numbers for what went wrong, and which of them our own codes are. */
+/** ZooKeeper's error codes, and the mapping from Rollcall's error codes to them. */
 import type { ErrorCode } from '../../../model/errors.js';
 
 export const OK = 0;
@@ -19,10 +19,13 @@ export const NOT_READ_ONLY = -119;
 export const NO_WATCHER = -121;
 export const RECONFIG_DISABLED = -123;
 export const QUOTA_EXCEEDED = -125;
-/** Of the operations after the one that failed, in the answer to a multi. */
+/** The result code, in a multi response, of the operations after the one that failed. */
 export const NOT_TRIED = -2;
 
-/** Total: a new error code does not compile without its number, or the word that there is none. */
+/**
+ * The ZooKeeper code for each Rollcall error code. The mapping is exhaustive: a new code does not
+ * compile without a number or an explicit undefined.
+ */
 const CODES: Readonly<Record<ErrorCode, number | undefined>> = {
   NO_NODE,
   NODE_EXISTS,
@@ -69,7 +72,10 @@ const CODES: Readonly<Record<ErrorCode, number | undefined>> = {
   UNAUTHENTICATED: AUTH_FAILED,
 };
 
-/** undefined: ZooKeeper has no word for it, and the connection is closed, which its clients understand. */
+/**
+ * Returns the ZooKeeper code for an error, or undefined if there is none. The connection is then
+ * closed, which ZooKeeper clients handle.
+ */
 export function codeOf(error: ErrorCode): number | undefined {
   return CODES[error];
 }
@@ -78,7 +84,10 @@ const NAMES = new Map<number, string>([[OK, 'OK']]);
 for (const [name, code] of Object.entries(CODES))
   if (code !== undefined && !NAMES.has(code)) NAMES.set(code, name);
 
-/** For metrics: what the same failure is called elsewhere, or ZooKeeper's number. */
+/**
+ * Returns the metrics label for a ZooKeeper code: the equivalent Rollcall error code, or else the
+ * number.
+ */
 export function nameOf(code: number): string {
   return NAMES.get(code) ?? String(code);
 }

@@ -1,6 +1,7 @@
 /**
- * Cuts what a socket delivers into frames: four bytes of length, then as many. A frame that lies in one chunk is
- * a view on it; what is cut in two is put together once. A length that no client means ends the reading.
+ * Splits a byte stream into length-prefixed frames, each with a four-byte length. A frame within
+ * one chunk is returned as a view of it; a frame that spans chunks is reassembled. An invalid or
+ * excessive length stops decoding.
  */
 import { assert } from '../../../lib/assert.js';
 
@@ -11,7 +12,7 @@ export class Frames {
   #bytesMax: number;
   #chunk: Uint8Array = NOTHING;
   #at = 0;
-  /** The beginning of a frame whose end has not come. */
+  /** The start of a frame that has not fully arrived. */
   #held: Uint8Array = NOTHING;
   #heldLength = 0;
   #refused: number | undefined;
@@ -20,24 +21,27 @@ export class Frames {
     this.#bytesMax = bytesMax;
   }
 
-  /** The length that was refused, after which there are no more frames. Of the first frame it may be a word. */
+  /**
+   * The invalid length that stopped decoding, if any. For the first frame, it may be a four-letter
+   * word.
+   */
   get refusedLength(): number | undefined {
     return this.#refused;
   }
 
-  /** From the next one on they may be so long. */
+  /** Changes the maximum frame size, starting with the next frame. */
   allow(bytesMax: number): void {
     this.#bytesMax = bytesMax;
   }
 
-  /** After `next` has answered undefined. */
+  /** Supplies the next chunk. Call it only after `next` has returned undefined. */
   add(chunk: Uint8Array): void {
     assert(this.#at === this.#chunk.length || this.#refused !== undefined, 'frames were left');
     this.#chunk = chunk;
     this.#at = 0;
   }
 
-  /** undefined: the rest has not come yet, or a length was refused. */
+  /** Returns the next frame, or undefined if it is incomplete or its length was rejected. */
   next(): Uint8Array | undefined {
     if (this.#refused !== undefined) return undefined;
     if (this.#heldLength > 0) return this.#nextHeld();
@@ -74,7 +78,10 @@ export class Frames {
     return true;
   }
 
-  /** Moves bytes of the chunk to the held ones until there are `wanted`. Memory grows with what came, not with what was announced. */
+  /**
+   * Copies bytes from the chunk into the partial frame until it has `targetLength` bytes. Memory
+   * grows with the bytes received, not with the announced length.
+   */
   #hold(wanted: number): void {
     const more = Math.min(wanted - this.#heldLength, this.#chunk.length - this.#at);
     if (more <= 0) return;

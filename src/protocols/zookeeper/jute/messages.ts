@@ -1,6 +1,7 @@
 /**
- * What ZooKeeper's clients say, decoded. Numbers of 64 bits that no number holds exactly (ids and zxids that
- * this cluster never gave out) are cut to the largest that one does: they are nobody's.
+ * The decoded requests of ZooKeeper clients. 64-bit values that a JavaScript number cannot hold
+ * exactly are clamped to the largest safe integer. This cluster never issues such IDs or zxids, so
+ * they match nothing.
  */
 import type { NodeKind } from '../../../model/node.js';
 
@@ -8,14 +9,20 @@ import type { NodeKind } from '../../../model/node.js';
 export interface ConnectRequest {
   readonly lastZxidSeen: number;
   readonly timeoutMs: number;
-  /** 0: a new session is wanted. */
+  /** The session to resume, or 0 to open a new one. */
   readonly session: number;
   readonly password: Uint8Array;
-  /** undefined: an older client, which must not be sent the field either. */
+  /**
+   * Whether the client allows read-only mode. Undefined for an older client, whose response must
+   * omit the field too.
+   */
   readonly isReadOnly: boolean | undefined;
 }
 
-/** undefined: null, which means something else than an empty text. */
+/**
+ * An ACL entry as sent by a client. An undefined field was null, which differs from an empty
+ * string.
+ */
 export interface AskedAclEntry {
   readonly permissions: number;
   readonly scheme: string | undefined;
@@ -40,9 +47,9 @@ export interface CreateRequest extends About<'create'> {
   readonly acl: readonly AskedAclEntry[];
   readonly nodeKind: NodeKind;
   readonly sequential: boolean;
-  /** 0 unless a ttl node. */
+  /** The node's TTL. It is 0 unless the node is a TTL node. */
   readonly ttlMs: number;
-  /** create2, createContainer and createTTL are answered with the stat too. */
+  /** Whether the response includes the stat, as for create2, createContainer and createTTL. */
   readonly withStat: boolean;
 }
 
@@ -53,7 +60,7 @@ export interface SetDataRequest extends OfVersion<'setData'> {
   readonly data: Uint8Array;
 }
 
-/** In a multi: to create a node of no kind there is. What it asked is left out. */
+/** A create operation in a multi that has an unknown node kind. Its other fields are dropped. */
 export interface ImpossibleRequest {
   readonly type: 'impossible';
 }
@@ -61,13 +68,13 @@ export interface ImpossibleRequest {
 export type GetDataRequest = Reading<'getData'>;
 
 export interface GetChildrenRequest extends Reading<'getChildren'> {
-  /** getChildren2. */
+  /** Whether the response includes the stat, as for getChildren2. */
   readonly withStat: boolean;
 }
 
 export interface SetWatchesRequest {
   readonly type: 'setWatches';
-  /** What the client has seen: changes after it fire at once. */
+  /** The last zxid that the client saw. Watches fire immediately for later changes. */
   readonly relativeZxid: number;
   readonly data: readonly string[];
   readonly exist: readonly string[];
@@ -76,7 +83,7 @@ export interface SetWatchesRequest {
   readonly recursive: readonly string[];
 }
 
-/** 'any' stands for all kinds at that path. */
+/** The kind of watch to check or remove. 'any' matches all kinds at the path. */
 export type WatcherType = 'children' | 'data' | 'any' | 'persistent' | 'recursive';
 
 export type ZooKeeperRequest =
@@ -118,10 +125,10 @@ export type ZooKeeperRequest =
 
 export type RequestType = ZooKeeperRequest['type'];
 
-/** One message after the first. */
+/** A request packet: any message after the connect request. */
 export interface Asked {
   readonly xid: number;
-  /** ZooKeeper's number for the operation: it decides the form of the answer. */
+  /** ZooKeeper's operation code, which determines the format of the response. */
   readonly opcode: number;
   readonly request: ZooKeeperRequest;
 }

@@ -1,4 +1,7 @@
-/** ZooKeeper's numbers: of operations, of answers nobody asked for, of kinds of events. */
+/**
+ * ZooKeeper protocol constants: operation codes, the reserved xids of events and pings, and event
+ * types.
+ */
 
 export const CREATE = 1;
 export const DELETE = 2;
@@ -30,14 +33,14 @@ export const ADD_WATCH = 106;
 export const WHO_AM_I = 107;
 export const CLOSE_SESSION = -11;
 
-/** In the place of an operation's number: a result that is an error. */
+/** The operation code of an error result in a multi response. */
 export const FAILED = -1;
 
-/** In the place of a request's number: an event, and the answer to a ping. */
+/** Reserved xids: this one marks a watch event, and `PING_XID` the response to a ping. */
 export const EVENT_XID = -1;
 export const PING_XID = -2;
 
-/** What happened to the path that an event names. */
+/** ZooKeeper's codes for the types of watch event. */
 export const EVENT_TYPES = {
   created: 1,
   deleted: 2,

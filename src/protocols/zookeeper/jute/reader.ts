@@ -1,12 +1,12 @@
 /**
- * Jute's primitives, read from one frame. Reading never throws: what does not fit makes the reader spoiled and
- * reads as nothing, and whoever decodes asks once, at the end. Nothing is allocated that the frame's own length
- * does not justify. Bytes are views on the frame.
+ * Reads Jute primitives from one frame. Reading never throws: invalid data marks the reader as
+ * invalid and yields an empty value, and the decoder checks once at the end. Allocations are
+ * bounded by the frame's length, and byte arrays are views of the frame.
  */
 
 const TWO_32 = 0x1_0000_0000;
 const NOTHING = new Uint8Array(0);
-/** Below this length a loop over characters beats the call into the engine's decoder. */
+/** Up to this length, decoding a string with a loop is faster than calling the native decoder. */
 const SHORT_TEXT = 8;
 
 export class JuteReader {
@@ -24,7 +24,7 @@ export class JuteReader {
     return this.#isSpoiled;
   }
 
-  /** What was read is not what it should be. */
+  /** Marks the frame as invalid, for a value that the caller finds unacceptable. */
   spoil(): void {
     this.#isSpoiled = true;
   }
@@ -40,7 +40,7 @@ export class JuteReader {
     return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
   }
 
-  /** Cut to what a number holds exactly. */
+  /** Reads a 64-bit integer, clamped to the safe integer range. */
   long(): number {
     const high = this.int();
     const value = high * TWO_32 + (this.int() >>> 0);
@@ -57,18 +57,18 @@ export class JuteReader {
     return this.maybeBytes() ?? NOTHING;
   }
 
-  /** undefined: null. */
+  /** Reads a byte array. Returns undefined for null. */
   maybeBytes(): Uint8Array | undefined {
     const length = this.#length();
     if (length < 0) return undefined;
     if (length === 0) return NOTHING;
     const at = this.#advance(length);
     if (at < 0) return NOTHING;
-    // None of Node's own, whose `slice` does not copy.
+    // Return a plain Uint8Array rather than a Buffer, whose `slice` does not copy.
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + at, length);
   }
 
-  /** Where ZooKeeper does not take null. */
+  /** Reads a string for a field in which ZooKeeper does not accept null. */
   text(): string {
     const text = this.maybeText();
     if (text === undefined) this.#isSpoiled = true;
@@ -76,8 +76,8 @@ export class JuteReader {
   }
 
   /**
-   * undefined: null, which kazoo writes for an empty text too. As Java reads: what is not UTF-8 becomes U+FFFD,
-   * which no path may hold.
+   * Reads a string. Returns undefined for null, which kazoo also sends for an empty string. As in
+   * Java, invalid UTF-8 becomes U+FFFD, which is not allowed in paths.
    */
   maybeText(): string | undefined {
     const length = this.#length();
@@ -95,7 +95,10 @@ export class JuteReader {
     return text;
   }
 
-  /** Of a vector whose parts take four bytes at least. −1: it is null; below that it is empty, as in Java. */
+  /**
+   * Reads the length of a vector whose elements take at least four bytes each. −1 means null; lower
+   * values mean empty, as in Java.
+   */
   count(): number {
     const count = this.int();
     if (count * 4 <= this.remaining) return count < -1 ? 0 : count;
@@ -103,7 +106,7 @@ export class JuteReader {
     return 0;
   }
 
-  /** −1: null. */
+  /** Reads a length prefix. −1 means null. */
   #length(): number {
     const length = this.int();
     if (length >= -1) return length;
@@ -111,7 +114,7 @@ export class JuteReader {
     return 0;
   }
 
-  /** Where the next `length` bytes begin; −1 when they are not there. */
+  /** Consumes `length` bytes and returns their offset, or −1 if the frame is too short. */
   #advance(length: number): number {
     const at = this.#at;
     if (length > this.#bytes.length - at) {

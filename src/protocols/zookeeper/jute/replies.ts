@@ -1,6 +1,7 @@
 /**
- * What a client is told, as frames. One writer serves all connections: a frame is begun, filled field by field
- * in the order of its record, ended, and everything of a turn is taken in one piece.
+ * Encodes ZooKeeper responses and watch events as frames. One writer serves all connections: a
+ * frame is begun, filled field by field in record order and ended, and the output of one event-loop
+ * iteration is taken as a whole.
  */
 import type { AclEntry, NameList, NamePart, NodeStat } from '../../../model/node.js';
 import { OK } from './codes.js';
@@ -8,11 +9,14 @@ import { EVENT_TYPES, EVENT_XID, type EventType, FAILED } from './opcodes.js';
 import { JuteWriter } from './writer.js';
 
 export interface Connected {
-  /** 0: the session is over. */
+  /** The negotiated session timeout. 0 means the session has expired. */
   readonly timeoutMs: number;
   readonly session: number;
   readonly password: Uint8Array;
-  /** undefined: the client did not send the field, and cannot read it. */
+  /**
+   * Whether the connection is read-only. Undefined if the client did not send the field and so
+   * cannot parse it.
+   */
   readonly isReadOnly: boolean | undefined;
 }
 
@@ -22,11 +26,11 @@ export interface WatchEvent {
   readonly zxid: number;
 }
 
-/** The state of the connection that every event carries. */
+/** The connection state (SyncConnected) that every watch event carries. */
 const SYNC_CONNECTED = 3;
 
 export class ReplyWriter extends JuteWriter {
-  /** The whole frame that answers a connect request. */
+  /** Writes the complete response to a connect request. */
   connected({ timeoutMs, session, password, isReadOnly }: Connected): void {
     this.begin();
     this.int(0);
@@ -37,18 +41,18 @@ export class ReplyWriter extends JuteWriter {
     this.end();
   }
 
-  /** Begins an answer; the fields of its record follow, then `end`. */
+  /** Begins a response frame. The caller writes the record's fields and then calls `end`. */
   reply(xid: number, zxid: number): void {
     this.#header(xid, zxid, OK);
   }
 
-  /** A whole frame: nothing follows an error. */
+  /** Writes a complete error response, which has no body. */
   error(xid: number, zxid: number, code: number): void {
     this.#header(xid, zxid, code);
     this.end();
   }
 
-  /** A whole frame. */
+  /** Writes a complete watch event frame. */
   event({ type, path, zxid }: WatchEvent): void {
     this.#header(EVENT_XID, zxid, OK);
     this.int(EVENT_TYPES[type]);
@@ -80,13 +84,16 @@ export class ReplyWriter extends JuteWriter {
     this.#part(opcode, false, OK);
   }
 
-  /** One result of a multi that failed; 0 for operations before the one that did, NOT_TRIED after it. */
+  /**
+   * Writes one result of a failed multi. `code` is 0 for operations before the one that failed, and
+   * NOT_TRIED for those after it.
+   */
   failedResult(code: number): void {
     this.#part(FAILED, false, code);
     this.int(code);
   }
 
-  /** After the last result of a multi, before `end`. */
+  /** Writes the terminator of a multi response. Call it after the last result and before `end`. */
   endResults(): void {
     this.#part(FAILED, true, FAILED);
   }
@@ -105,7 +112,10 @@ export class ReplyWriter extends JuteWriter {
   }
 }
 
-/** Our stat as ZooKeeper's: revisions are zxids, numbers of versions wrap as Java's do. */
+/**
+ * Writes a node's stat in ZooKeeper's format. Revisions become zxids, and versions wrap around like
+ * Java ints.
+ */
 function writeStat(writer: JuteWriter, stat: NodeStat): void {
   writer.long(stat.createRevision);
   writer.long(stat.modifyRevision);
@@ -120,16 +130,16 @@ function writeStat(writer: JuteWriter, stat: NodeStat): void {
   writer.long(stat.childrenRevision);
 }
 
-/** At once: a few milliseconds of work. */
+/** Maximum number of child names encoded in one step, which takes a few milliseconds. */
 const NAMES_AT_ONCE_MAX = 50_000;
 
 const written = new WeakMap<NamePart, Uint8Array>();
 const writer = new JuteWriter();
 
 /**
- * Names are written once for all who ask: after a change thousands ask for the same list, and all but one of its parts are the same as
- * before. Long lists are written in steps, so that nobody else waits. This writes some of those that nobody has asked for yet; whether
- * all are there now.
+ * Encodes some of the list's parts that are not cached yet, and returns whether all are now cached.
+ * After a change, thousands of clients request the same child list and only one part differs, so
+ * parts are encoded once. Long lists are encoded in steps, so that other clients are not blocked.
  */
 export function prepareNames({ parts }: NameList): boolean {
   let count = 0;
@@ -142,7 +152,10 @@ export function prepareNames({ parts }: NameList): boolean {
   return true;
 }
 
-/** Each name with its length before it. Never changed. */
+/**
+ * Returns the cached encoding of a part: each name preceded by its length. The result must not be
+ * modified.
+ */
 function bytesOfNames(part: NamePart): Uint8Array {
   let bytes = written.get(part);
   if (bytes === undefined) {

@@ -1,6 +1,7 @@
 /**
- * Frames of a client into what they say. Total: whatever the bytes, there is an answer, and what cannot be read
- * is refused with ZooKeeper's own code. As there, bytes after a message are ignored: newer clients may say more.
+ * Decodes the frames of a ZooKeeper client into requests. Never throws: a frame that cannot be
+ * decoded is rejected with ZooKeeper's own error code. As in ZooKeeper, trailing bytes are ignored,
+ * because newer clients may send more fields.
  */
 
 import { type NodeKind, NULL_DATA } from '../../../model/node.js';
@@ -21,21 +22,24 @@ import type {
 import * as op from './opcodes.js';
 import { JuteReader } from './reader.js';
 
-/** For null, where ZooKeeper reads on: there is nothing at this path. */
+/** Stands in for a null path where ZooKeeper tolerates one. No node exists at this path. */
 const NO_PATH = '';
 
-/** A request that was understood no further than its header. After UNIMPLEMENTED ZooKeeper hangs up. */
+/**
+ * A request of which only the header could be decoded. ZooKeeper closes the connection after
+ * UNIMPLEMENTED.
+ */
 export interface Undecodable {
   readonly xid: number;
   readonly opcode: number;
-  /** ZooKeeper's number for what is wrong. */
+  /** The ZooKeeper error code to respond with. */
   readonly code: number;
 }
 
-/** undefined: no connect request. */
+/** Decodes a connect request. Returns undefined if the frame is not one. */
 export function decodeConnect(frame: Uint8Array): ConnectRequest | undefined {
   const reader = new JuteReader(frame);
-  reader.int(); // The version of the protocol: 0 since there is one, and ignored by ZooKeeper.
+  reader.int(); // The protocol version, which has always been 0 and which ZooKeeper ignores.
   const lastZxidSeen = Math.max(reader.long(), 0);
   const timeoutMs = reader.int();
   const session = reader.long();
@@ -50,7 +54,7 @@ export function decodeConnect(frame: Uint8Array): ConnectRequest | undefined {
   };
 }
 
-/** undefined: not even a header. */
+/** Decodes a request packet. Returns undefined if the frame is too short even for a header. */
 export function decodeRequest(frame: Uint8Array): Asked | Undecodable | undefined {
   const reader = new JuteReader(frame);
   const xid = reader.int();
@@ -62,12 +66,12 @@ export function decodeRequest(frame: Uint8Array): Asked | Undecodable | undefine
   return { xid, opcode, request };
 }
 
-/** Or the code of what is wrong with it. */
+/** Reads the body of a request, or returns a ZooKeeper error code if it is invalid. */
 type Read = (reader: JuteReader, opcode: number) => ZooKeeperRequest | number;
 
 const PING: ZooKeeperRequest = { type: 'ping' };
 
-/** By ZooKeeper's number for each. */
+/** The reader for each ZooKeeper operation code. */
 const READERS: ReadonlyMap<number, Read> = new Map<number, Read>([
   [op.PING, () => PING],
   [op.GET_DATA, readGetData],
@@ -117,7 +121,10 @@ function readSetWatches(reader: JuteReader, opcode: number): SetWatchesRequest {
   };
 }
 
-/** A list must be there. Null among its paths reads as `ifNull`, where ZooKeeper takes it. */
+/**
+ * Reads a non-null list of paths. A null path is replaced by `ifNull` where ZooKeeper tolerates it,
+ * and is invalid otherwise.
+ */
 function readPaths(reader: JuteReader, ifNull?: string): string[] {
   const paths: string[] = [];
   let left = reader.count();
@@ -136,7 +143,7 @@ function readAddWatch(reader: JuteReader): ZooKeeperRequest | number {
   return { type: 'addWatch', path, recursive: mode === 1 };
 }
 
-/** Numbered from 1; the last two came with ZooKeeper 3.9. */
+/** ZooKeeper's watcher types, numbered from 1. The last two were added in ZooKeeper 3.9. */
 const WATCHERS: readonly WatcherType[] = ['children', 'data', 'any', 'persistent', 'recursive'];
 
 function readWatcher(reader: JuteReader, opcode: number): ZooKeeperRequest | number {
@@ -148,15 +155,15 @@ function readWatcher(reader: JuteReader, opcode: number): ZooKeeperRequest | num
 }
 
 function readAuth(reader: JuteReader): ZooKeeperRequest {
-  reader.int(); // A kind that every client leaves at 0.
+  reader.int(); // The auth type, which every client leaves at 0.
   const scheme = reader.maybeText() ?? '';
   const credential = reader.maybeBytes();
   return { type: 'auth', scheme, credential: credential && new Uint8Array(credential) };
 }
 
 /**
- * Operations on nodes as clients write them: alone, or as parts of a multi, where some mean something else. What is
- * wrong with one is told by its code.
+ * Reads a getData request. This and the following readers handle node operations both alone and
+ * within a multi, where some behave differently. An invalid operation yields its error code.
  */
 function readGetData(reader: JuteReader): GetDataRequest {
   return { type: 'getData', path: reader.text(), watch: reader.flag() };
@@ -179,7 +186,10 @@ function readGetChildren(reader: JuteReader, opcode: number): GetChildrenRequest
   return { type: 'getChildren', path: reader.text(), watch: reader.flag(), withStat };
 }
 
-/** What the flags of a create mean; sequential ones are those of SEQUENTIAL. */
+/**
+ * The node kind for each value of a create's flags. The sequential variants are listed in
+ * `SEQUENTIAL_FLAGS`.
+ */
 const KINDS: readonly NodeKind[] = [
   'persistent',
   'ephemeral',
@@ -190,7 +200,7 @@ const KINDS: readonly NodeKind[] = [
   'ttl',
 ];
 const SEQUENTIAL: ReadonlySet<number> = new Set([2, 3, 6]);
-/** Forty bits, as in ZooKeeper: 35 years. */
+/** Maximum node TTL: 40 bits of milliseconds as in ZooKeeper, about 35 years. */
 const TTL_MS_MAX = 2 ** 40 - 1;
 
 function readCreate(reader: JuteReader, opcode: number): CreateRequest | number {
@@ -209,7 +219,10 @@ function readCreate(reader: JuteReader, opcode: number): CreateRequest | number 
   return { type: 'create', path, data, acl, nodeKind, sequential, ttlMs, withStat };
 }
 
-/** In a multi the kind of node decides about the stat, not the operation. */
+/**
+ * Reads a create within a multi. There the node kind, not the operation code, determines whether
+ * the result includes a stat.
+ */
 function readCreatePart(reader: JuteReader, opcode: number): CreateRequest | number {
   const create = readCreate(reader, opcode);
   if (typeof create === 'number') return create;
@@ -249,7 +262,9 @@ function readMultiRead(reader: JuteReader): ZooKeeperRequest | number {
   return { type: 'multiRead', operations };
 }
 
-/** What comes next in a multi; undefined at its end. */
+/**
+ * Reads a multi header and returns the next operation code, or undefined at the end of the multi.
+ */
 function readPart(reader: JuteReader): number | undefined {
   const opcode = reader.int();
   const isEnd = reader.flag();

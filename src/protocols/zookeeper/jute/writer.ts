@@ -1,39 +1,50 @@
 /**
- * Jute's primitives into one growing buffer, frame after frame. What was taken is never written to again: the
- * next frames go behind it, in the same memory while there is room.
+ * Writes Jute primitives into one growing buffer, frame after frame. Bytes that have been taken are
+ * never overwritten: later frames are appended after them, in the same slab while it has space.
  */
 
 const TWO_32 = 0x1_0000_0000;
-/** In the place of a length. */
+/** The length prefix that encodes null. */
 const NULL = -1;
-/** Answers of many turns; a socket that writes slowly keeps so much for a few bytes. */
+/**
+ * The slab size. One slab holds the responses of many event-loop iterations, and a slow socket
+ * retains all of it for a few bytes.
+ */
 const SLAB_BYTES = 32 * 1024;
-/** Below this length a loop over characters beats the call into the engine's encoder. */
+/** Up to this length, encoding a string with a loop is faster than calling the native encoder. */
 const SHORT_TEXT = 24;
-/** Of one character of a string, at most. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const UTF8_BYTES_MAX = 3;
-/** Less is copied: it costs less than a write of its own. */
+/** Smaller chunks are copied, which costs less than a separate socket write. */
 const LENT_BYTES_MIN = 4 * 1024;
 
 interface Lent {
   readonly bytes: Uint8Array;
-  /** What of our own comes before it. */
+  /** The position in the writer's own buffer at which the chunk is inserted. */
   at: number;
 }
 
 export class JuteWriter {
-  /** Ended and not taken yet. */
+  /** The number of completed frames that have not been taken yet. */
   frames = 0;
   #bytes = Buffer.alloc(0);
-  /** Where what was not taken yet begins, and where its last frame does. */
+  /**
+   * The offset of the first byte not taken yet. `#frameStart` is the offset of the current frame.
+   */
   #start = 0;
   #frame = 0;
   #length = 0;
-  /** Not taken yet, and how much of it is in the last frame. */
+  /**
+   * Chunks added without copying and not taken yet. `#borrowedBytesInFrame` is their size within
+   * the current frame.
+   */
   #lent: Lent[] = [];
   #lentLength = 0;
 
-  /** Frames since the last call, with what was lent in its place. */
+  /**
+   * Returns and clears the frames written since the last call, with borrowed chunks inserted at
+   * their positions.
+   */
   takeAll(): readonly Uint8Array[] {
     const lent = this.#lent;
     if (lent.length === 0) return this.#length === this.#start ? [] : [this.take()];
@@ -49,7 +60,10 @@ export class JuteWriter {
     return pieces;
   }
 
-  /** The same where nothing was lent: one piece for one write. */
+  /**
+   * Like `takeAll`, but returns one buffer for a single write. Valid only if there are no borrowed
+   * chunks.
+   */
   take(): Uint8Array {
     const taken = this.#bytes.subarray(this.#start, this.#length);
     this.#start = this.#length;
@@ -81,7 +95,7 @@ export class JuteWriter {
     bytes[at + 3] = value;
   }
 
-  /** A safe integer. */
+  /** Writes a 64-bit integer. `value` must be a safe integer. */
   long(value: number): void {
     this.int(Math.floor(value / TWO_32));
     this.int(value);
@@ -98,7 +112,10 @@ export class JuteWriter {
     this.#bytes.set(bytes, at);
   }
 
-  /** As they are, without their length. They are kept, not copied, when they are many: nobody changes them. */
+  /**
+   * Appends raw bytes without a length prefix. Large chunks are referenced instead of copied, so
+   * they must not be modified.
+   */
   lend(bytes: Uint8Array): void {
     if (bytes.length < LENT_BYTES_MIN) {
       const at = this.#advance(bytes.length);
@@ -109,7 +126,7 @@ export class JuteWriter {
     }
   }
 
-  /** In the place of bytes, a text or a list. */
+  /** Writes null in place of a byte array, string or list. */
   null(): void {
     this.int(NULL);
   }
@@ -153,7 +170,10 @@ export class JuteWriter {
     return at;
   }
 
-  /** Only what was not taken moves: what was belongs to somebody else. */
+  /**
+   * Moves to a larger buffer. Only bytes not yet taken are copied; the others now belong to the
+   * caller that took them.
+   */
   #grow(more: number): void {
     const kept = this.#bytes.subarray(this.#start, this.#length);
     const grown = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * (kept.length + more)));

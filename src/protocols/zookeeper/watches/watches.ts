@@ -1,9 +1,10 @@
 /**
- * What one connection watches, in ZooKeeper's terms, over watches of the service, called feeds here. A watch
- * that comes with a read is told what happens after the read's answer. A feed that nobody needs any more
- * goes on until the client speaks again: most set the same watch anew at once.
+ * The ZooKeeper watches of one connection, implemented on top of the service's watches, which are
+ * called feeds here. A watch set by a read fires only for changes after the read's result. An
+ * unused feed keeps running until the client's next request, because most clients set the same
+ * watch again immediately.
  *
- * Invariant: the feeds run that are needed by what is set at a place, or asked for.
+ * Invariant: a feed is running for every watch that is set or pending on a path.
  */
 import { isInstancePath } from '../../../codec/instance.js';
 import {
@@ -24,25 +25,29 @@ export const DATA = 1;
 export const CHILDREN = 2;
 export const PERSISTENT = 4;
 export const RECURSIVE = 8;
-/** Told once, then gone. */
+/** The kinds of watch that fire once and are then removed. */
 export const ONE_SHOT = DATA | CHILDREN;
 
-/** The service's watches that tell of what ZooKeeper's are about… */
+/** The scopes of the service watches (feeds) that ZooKeeper watches are built on. */
 export const SCOPES = ['node', 'names', 'subtree'] as const satisfies readonly WatchScope[];
 type FeedScope = (typeof SCOPES)[number];
 
-/** …and the kinds that need each. */
+/** The kinds of ZooKeeper watch that need each feed scope. */
 const NEEDED_BY: Readonly<Record<FeedScope, number>> = {
   node: DATA | CHILDREN | PERSISTENT,
   names: CHILDREN | PERSISTENT,
   subtree: RECURSIVE,
 };
 
-/** Of the kinds at the place that is watched; 0: nobody. */
+/**
+ * Returns a bit mask of the watch kinds that an event from a feed of this scope triggers, or 0 for
+ * none.
+ */
 function kindsTold(scope: FeedScope, type: TreeEventType): number {
-  // The instance is where it was: only what is shown of it is another.
+  // An override changes only the instance's data as clients see it, not its parent's child list.
   if (type === 'overridden' && scope === 'names') return 0;
-  // The list of children of a node that goes has gone as well.
+  // Child watches fire for the node itself only when it is deleted, which removes its child list
+  // too.
   if (scope === 'node' && type !== 'deleted') return DATA | PERSISTENT;
   return NEEDED_BY[scope];
 }
@@ -54,7 +59,10 @@ const TOLD_AS: Readonly<Record<TreeEventType, EventType>> = {
   overridden: 'dataChanged',
 };
 
-/** One-time watches that a client itself drops when it is told this of their path, whatever watch told it. */
+/**
+ * The one-shot watches that a client removes locally when it receives each event type for their
+ * path, whichever watch caused the event.
+ */
 const DROPPED_AT: Readonly<Record<EventType, number>> = {
   created: DATA,
   dataChanged: DATA,
@@ -66,7 +74,7 @@ function countKinds(kinds: number): number {
   return (kinds & 1) + ((kinds >> 1) & 1) + ((kinds >> 2) & 1) + ((kinds >> 3) & 1);
 }
 
-/** What a request sets when it succeeds; 0: nothing. */
+/** Returns the kind of watch that a request sets if it succeeds, or 0 for none. */
 export function kindSetBy(request: ZooKeeperRequest): number {
   switch (request.type) {
     case 'exists':
@@ -81,7 +89,7 @@ export function kindSetBy(request: ZooKeeperRequest): number {
   }
 }
 
-/** What clients call them when they look for them, or take them away. */
+/** The watch kinds that each watcher type of checkWatches and removeWatches refers to. */
 export const KINDS_CALLED: Readonly<Record<WatcherType, number>> = {
   children: CHILDREN,
   data: DATA,
@@ -91,26 +99,32 @@ export const KINDS_CALLED: Readonly<Record<WatcherType, number>> = {
 };
 
 interface Notice extends WatchEvent {
-  /** Among those of its revision. Two of one place are the same, heard through two feeds. */
+  /**
+   * The event's position within its revision. Two events with the same position are duplicates from
+   * different feeds.
+   */
   readonly order: number;
 }
 
-/** A watch that is set when its read is answered. */
+/** A watch that is set once its read has been answered. */
 export interface Asked {
   readonly place: WatchedPath;
   readonly kind: number;
-  /** The latest that it would have told: it may be newer than the answer. */
+  /**
+   * The latest event that would have fired the watch while it was pending. It may be newer than the
+   * read's result.
+   */
   missed: Notice | undefined;
-  /** The service does not let this client watch there. */
+  /** Whether the service denied this client a watch on the path. */
   isRefused: boolean;
 }
 
-/** Ids of feeds by their scopes; 0: there is none. */
+/** The feed ID for each scope, or 0 if there is none. */
 type Feeds = { [S in FeedScope]: number };
 
 interface WatchedPath extends Feeds {
   readonly path: string;
-  /** That are set. */
+  /** A bit mask of the watch kinds that are set on the path. */
   kinds: number;
   readonly asked: Asked[];
 }
@@ -122,21 +136,27 @@ interface Feed {
 
 type Change = Pick<TreeEvent, 'type' | 'path' | 'revision' | 'ordinal'>;
 
-/** Of one revision, whatever the tree has to tell comes first. */
+/**
+ * The ordinal base for synthetic events, so that they sort after the tree's own events of the same
+ * revision.
+ */
 const BEHIND_EVENTS = 2 ** 32;
 
 export class Watches {
   readonly #places = new Map<string, WatchedPath>();
   readonly #feeds = new Map<number, Feed>();
-  /** Places that may have feeds which nobody needs. */
+  /** Paths whose feeds may no longer be needed. */
   readonly #loose = new Set<WatchedPath>();
   #lastFeed = 0;
   #count = 0;
   #notices: Notice[] = [];
-  /** While a client comes back: of each path that it names, the one-time watches that it has dropped since. */
+  /**
+   * During setWatches: for each listed path, the one-shot watches that the client has dropped since
+   * it sent the request.
+   */
   readonly #dropped = new Map<string, number>();
 
-  /** Begins the feeds that it needs and that do not run. */
+  /** Adds a pending watch, and starts the feeds it needs that are not running yet. */
   ask(path: string, kind: number, requests: Request[], start: WatchStart['start'] = 'now'): Asked {
     const place = this.#needed(path, kind, start, requests);
     const asked: Asked = { place, kind, missed: undefined, isRefused: false };
@@ -144,13 +164,16 @@ export class Watches {
     return asked;
   }
 
-  /** Set at once, and told what happened after `start`. */
+  /** Sets a watch immediately, and replays the events after `start`. */
   resume(path: string, kind: number, start: WatchStart['start'], requests: Request[]): void {
     const place = this.#needed(path, kind, start, requests);
     this.#set(place, place.kinds | kind);
   }
 
-  /** It has the watches that it names already, and drops them at whatever it is told from now on. */
+  /**
+   * Starts tracking a setWatches request. The client already has the listed watches, and drops them
+   * on any matching event from now on.
+   */
   beginReturn(paths: readonly string[]): void {
     this.#dropped.clear();
     for (const path of paths) this.#dropped.set(path, 0);
@@ -164,7 +187,10 @@ export class Watches {
     return ((this.#dropped.get(place.path) ?? 0) & kind) !== 0;
   }
 
-  /** The read was answered, and sets its watch or does not. */
+  /**
+   * Resolves a pending watch once its read has been answered. `isSet` is whether the read sets the
+   * watch.
+   */
   answered(asked: Asked, isSet: boolean, revision: Revision): void {
     const { place, kind, missed } = asked;
     place.asked.splice(place.asked.indexOf(asked), 1);
@@ -173,7 +199,7 @@ export class Watches {
     else this.#tell(missed, place, kind);
   }
 
-  /** The service has refused a feed. */
+  /** Handles the service's rejection of a feed. */
   refused(id: number): void {
     const feed = this.#feeds.get(id);
     if (feed === undefined) return;
@@ -192,7 +218,10 @@ export class Watches {
     }
   }
 
-  /** The data of these nodes is another now, though the tree is the same. */
+  /**
+   * Fires the watches on nodes whose data has changed as clients see it, although the tree itself
+   * has not.
+   */
   shownAnew(paths: readonly string[], revision: Revision): void {
     for (const [i, path] of paths.entries()) {
       const change = { type: 'changed', path, revision, ordinal: BEHIND_EVENTS + i } as const;
@@ -205,7 +234,7 @@ export class Watches {
     }
   }
 
-  /** What is to be told by now, in order. */
+  /** Returns and clears the queued watch events, in order and without duplicates. */
   takeNotices(): readonly WatchEvent[] {
     const notices = this.#notices;
     if (notices.length === 0) return notices;
@@ -215,12 +244,12 @@ export class Watches {
     return notices.filter((notice, i) => i === 0 || !isSame(notice, notices[i - 1]!));
   }
 
-  /** As clients count them. */
+  /** The number of watches, as ZooKeeper clients count them. */
   get count(): number {
     return this.#count;
   }
 
-  /** The kinds that are set there. */
+  /** Returns a bit mask of the watch kinds that are set on the path. */
   kindsAt(path: string): number {
     return this.#places.get(path)?.kinds ?? 0;
   }
@@ -232,12 +261,15 @@ export class Watches {
     this.#loose.add(place);
   }
 
-  /** Where any are set. */
+  /** Yields the paths on which any watch is set. */
   *paths(): Iterable<string> {
     for (const { path, kinds } of this.#places.values()) if (kinds !== 0) yield path;
   }
 
-  /** To be called when what the client has said last is understood. */
+  /**
+   * Stops the feeds that no watch needs any more. Call it after the client's latest requests have
+   * been decoded.
+   */
   endLoose(requests: Request[]): void {
     if (this.#loose.size === 0) return;
     for (const place of this.#loose) this.#tighten(place, requests);
@@ -323,35 +355,45 @@ function isSame(a: Notice, b: Notice): boolean {
   return a.zxid === b.zxid && a.order === b.order;
 }
 
-/** Each with a watch of the service or two: a few milliseconds of work. */
+/**
+ * Maximum number of watches restored in one step. Each needs one or two feeds, so a step takes a
+ * few milliseconds.
+ */
 const PIECE_MAX = 500;
 
-/** The answer as clients are shown it. */
+/** Adjusts a read result to what ZooKeeper clients see. */
 type Show = (path: string, answer: Answer) => Answer;
 
 interface Resumed {
   readonly path: string;
   readonly kind: number;
-  /** It waits for a node to be created. */
+  /** Whether the watch is waiting for the node to be created. */
   readonly isAbsent: boolean;
-  /** An operator's word over an instance changes what is shown of it, and is not in the node's record. */
+  /**
+   * Whether the node is an instance. An operator's override changes its visible data without
+   * changing the node's stat.
+   */
   readonly isOfInstance?: boolean;
 }
 
 /**
- * A client that comes back names the watches it had and what it has seen. What has changed since is told at once, by
- * the record of each node; the others are set again, in pieces that the service takes.
+ * Restores the one-shot watches of a reconnecting client (setWatches). Each node's stat is compared
+ * with the client's last seen zxid: a watch on a changed node fires immediately, and the others are
+ * set again. The work is done in chunks.
  */
 export class Resuming {
   readonly #watches: Watches;
   readonly #seen: number;
   readonly #start: WatchStart['start'];
   readonly #all: readonly Resumed[];
-  /** How many of them are judged. */
+  /** The number of watches processed so far. */
   #judged = 0;
   #asked: Asked[] = [];
 
-  /** `start`: what it has seen, or 'now' when the history does not reach back so far. */
+  /**
+   * `start` is the client's last seen revision, or 'now' if the event history does not reach back
+   * that far.
+   */
   constructor(
     { relativeZxid, data, exist, child }: SetWatchesRequest,
     watches: Watches,
@@ -374,7 +416,7 @@ export class Resuming {
     return this.#judged === this.#all.length;
   }
 
-  /** Begins the watches of the next piece; what to ask of its nodes. */
+  /** Starts the watches of the next chunk, and returns the query for their nodes' stats. */
   next(requests: Request[]): Query {
     const piece = this.#all.slice(this.#judged, this.#judged + PIECE_MAX);
     this.#asked = piece.map(({ path, kind, isOfInstance }) => {
@@ -383,7 +425,10 @@ export class Resuming {
     return { type: 'several', queries: piece.map(({ path }) => ({ type: 'stat', path })) };
   }
 
-  /** The nodes of the piece as they are now; gives what is to be told of them. */
+  /**
+   * Compares the current stats of the chunk's nodes with what the client has seen, and returns the
+   * events to send.
+   */
   judge(answers: readonly Answer[], revision: Revision, show: Show): readonly WatchEvent[] {
     const events: WatchEvent[] = [];
     for (const [i, asked] of this.#asked.entries()) {
@@ -405,13 +450,16 @@ export class Resuming {
   }
 }
 
-/** undefined: it is as the client knows it. */
+/**
+ * Returns the event for a node that changed after the client's last seen zxid, or undefined if it
+ * is unchanged.
+ */
 function changeSince(
   { kind, isAbsent }: Resumed,
   answer: Answer | undefined,
   seen: number,
 ): EventType | undefined {
-  // It may not be read any more: the client finds out when it reads.
+  // The node may no longer be readable. Fire the watch, so that the client finds out when it reads.
   if (answer?.type !== 'stat') return kind === CHILDREN ? 'childrenChanged' : 'dataChanged';
   const { stat } = answer;
   if (isAbsent) return stat === undefined ? undefined : 'created';

@@ -1,22 +1,23 @@
 /**
- * The log as the whole cluster has committed it, each entry as it was when a member first said so. An entry gets here
- * only when a majority has it on disk (C1), and stays what it is for ever: no member may take another for committed,
- * whatever its life (I4), and no leader may be without it (I3).
+ * Tracks the log that the cluster has committed, recording each entry when a member first reports
+ * it as committed. An entry may be added only when a majority has it on disk (C1), and then never
+ * changes: no member may commit a different entry at that index, even after a restart (I4), and
+ * every leader must have it (I3).
  */
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Problem } from '../../parts.js';
 import type { Entries, Entry } from './entries.js';
 import type { MemberLog } from './member-log.js';
 
-/** Of one member, in one of its lives. */
+/** The comparison progress for one member during one boot. */
 export interface Seen {
   readonly name: string;
   readonly log: MemberLog;
-  /** Up to here its log was held against what is committed. */
+  /** The index up to which the member's log has been compared with the committed log. */
   compared: number;
 }
 
-/** Who says that an entry is committed, and its term when it first did. */
+/** The member that first reported an entry as committed, and its term at that time. */
 interface Seer {
   readonly name: string;
   readonly inTerm: number;
@@ -54,7 +55,7 @@ export class Committed {
     while (seen.compared < raft.commitIndex) {
       const index = seen.compared + 1;
       const term = raft.termAt(index) ?? written.at(index);
-      // In memory, and not yet told to its disk: later.
+      // The entry is in memory but not yet submitted to disk, so check it later.
       if (term === undefined || written.at(index) !== term) return;
       this.#compare({ name: seen.name, inTerm: raft.term }, { index, term }, electorates);
       seen.compared = index;
@@ -62,8 +63,9 @@ export class Committed {
   }
 
   /**
-   * A new leader has everything that was committed in the terms before its own. One whose votes came late may
-   * still take the lead of an old term, and knows nothing of what a later one has committed.
+   * Checks that a new leader has every entry committed in earlier terms. A candidate whose votes
+   * arrive late may still become leader of an old term, and need not have what later terms
+   * committed.
    */
   leads(name: string, raft: Raft): void {
     for (let index = Math.max(raft.trimmedIndex, 1); index <= this.last; index++) {

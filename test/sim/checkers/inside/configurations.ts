@@ -1,8 +1,9 @@
 /**
- * Who counts (I9, I10): a member takes for its configuration what its own log says last. The log changes one member at
- * a time, and no change comes before the former one and an entry of the leader's own term are committed. Who is removed
- * never counts again, nobody votes before it has caught up, and no two voters bear one name: the dead one goes before its successor
- * votes, or more would have to agree than before.
+ * Checks Raft membership (I9, I10). A member's configuration is the last one in its own log. The
+ * log changes one member at a time, and only after the previous change and an entry of the leader's
+ * own term are committed. A removed member never returns, and a learner becomes a voter only after
+ * catching up. No two voters share a name: a dead member is removed before its replacement votes,
+ * or the quorum would grow.
  */
 
 import type { MemberId } from '../../../../src/model/ids.js';
@@ -17,12 +18,12 @@ export interface ConfigurationsHost {
   readonly founders: Configuration;
   readonly entries: Pick<Entries, 'get' | 'configurations'>;
   readonly committed: Pick<Committed, 'at' | 'last'>;
-  /** Bytes of the log that a learner may lack when it is to vote. */
+  /** Maximum lag in log bytes at which a learner may be promoted. */
   readonly lagBytesMax: number;
-  /** Up to where its log is on its disk. */
+  /** Returns the last index that is durable on a member's disk. */
   durableOf(id: MemberId): number;
   readonly problem: Problem;
-  /** Told of each change that is committed. */
+  /** Called for each committed membership change. */
   changed(): void;
 }
 
@@ -32,9 +33,9 @@ export class Configurations {
   readonly #host: ConfigurationsHost;
   readonly #seen = new WeakMap<object, Seen>();
   readonly #removed = new Set<MemberId>();
-  /** Of `entries.configurations`, those that were judged. */
+  /** The number of items of `entries.configurations` that have been checked. */
   #judged = 0;
-  /** In force up to here at least. */
+  /** The last committed configuration and its log index. */
   #settled: { readonly index: number; readonly configuration: Configuration };
 
   constructor(host: ConfigurationsHost) {
@@ -42,7 +43,7 @@ export class Configurations {
     this.#settled = { index: 0, configuration: host.founders };
   }
 
-  /** That is committed: it stays out for ever. */
+  /** Returns whether a member's removal is committed, which makes it permanent. */
   isRemoved(id: MemberId): boolean {
     return this.#removed.has(id);
   }
@@ -52,8 +53,8 @@ export class Configurations {
   }
 
   /**
-   * Whether these can decide, whichever of the changes under way comes to hold, and whoever of the learners votes next: a leader
-   * makes one a voter that was well a moment ago.
+   * Returns whether these members form a quorum under every pending configuration, and after the
+   * promotion of any learner. A leader may promote a learner that was healthy only a moment ago.
    */
   isQuorum(ids: ReadonlySet<MemberId>): boolean {
     const { committed, entries } = this.#host;
@@ -67,7 +68,10 @@ export class Configurations {
     );
   }
 
-  /** After every event, when it is known what is committed. */
+  /**
+   * Checks new configurations. Call it after every simulation event, once the committed log is up
+   * to date.
+   */
   step(): void {
     const { configurations } = this.#host.entries;
     for (; this.#judged < configurations.length; this.#judged++)
@@ -87,7 +91,10 @@ export class Configurations {
     if (here !== there) this.#host.problem(`R12: for ${name} count ${here}; its log says ${there}`);
   }
 
-  /** What the log of that member says last; undefined while its disk has not been told of it. */
+  /**
+   * Returns the last configuration in a member's log, or undefined if that entry has not been
+   * submitted to its disk yet.
+   */
   #latestIn(raft: Raft): Configuration | undefined {
     const { entries } = this.#host;
     const { configurationIndex: at, trimmedIndex } = raft;
@@ -120,7 +127,7 @@ export class Configurations {
     this.#host.changed();
   }
 
-  /** New in the log of its leader. */
+  /** Checks a configuration entry that has just appeared in its leader's log. */
   #judge({ entry, configuration: next }: NotedConfiguration): void {
     const { committed, problem } = this.#host;
     const say = (what: string) => problem(`${what}, at ${entry.index} of term ${entry.term}`);
@@ -147,7 +154,7 @@ export class Configurations {
     }
   }
 
-  /** Of what is committed. */
+  /** Returns the bytes of committed entries that a member lacks. */
   #lagOf(id: MemberId): number {
     const { committed, durableOf } = this.#host;
     let bytes = 0;
@@ -156,7 +163,10 @@ export class Configurations {
     return bytes;
   }
 
-  /** The configuration that this entry's log had before it. `open`: it is not committed either. */
+  /**
+   * Returns the configuration that preceded this entry in its log. `open` is true if that one is
+   * not committed either.
+   */
   #before(entry: Entry): { readonly configuration: Configuration; readonly open: boolean } {
     const { committed, entries } = this.#host;
     let { index, before: term } = entry;
@@ -177,7 +187,7 @@ function membersOf({ voters, learners }: Configuration): readonly ConfiguredMemb
   return [...voters, ...learners];
 }
 
-/** Ids of those that come, go, or change what they may do. */
+/** Returns the ids of the members that are added, removed, promoted or demoted. */
 function differences(before: Configuration, next: Configuration): readonly MemberId[] {
   const roleIn = ({ voters, learners }: Configuration, id: MemberId) =>
     voters.some((one) => one.id === id) ? 2 : Number(learners.some((one) => one.id === id));

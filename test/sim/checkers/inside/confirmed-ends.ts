@@ -1,7 +1,9 @@
 /**
- * What a leader may say of sessions only with a quorum behind it: that a touch was taken (S2), after a round begun since
- * it came, and that a session has expired (S5), after a round begun since its timeout was over. The timeout runs at the
- * leader from the last touch that came to it, or from when it began to lead (S3), and no standstill of its own counts (S6).
+ * Checks that a leader's session decisions are backed by a quorum. It may acknowledge a touch only
+ * after a quorum round that began after the touch arrived (S2). It may expire a session only after
+ * a round that began after the timeout elapsed (S5). The timeout runs on the leader from the last
+ * touch that it received, or from the start of its leadership (S3), and excludes the leader's own
+ * pauses (S6).
  */
 import { decodeCommand } from '../../../../src/codec/command.js';
 import type { ExpireSession } from '../../../../src/model/command.js';
@@ -17,7 +19,7 @@ export interface EndingMember {
   readonly id: string;
   readonly name: string;
   raft(): Raft | undefined;
-  /** The most that it may have counted since it started. */
+  /** Returns an upper bound on the time that the member has counted since it started. */
   countedMs(): number;
   timeoutMsOf(session: number): number | undefined;
 }
@@ -27,9 +29,9 @@ export class ConfirmedEnds {
   readonly #problem: Problem;
   #life: Raft | undefined;
   #rounds = new SeenRounds();
-  /** By session and epoch, oldest first. */
+  /** The touches received, keyed by session and attach epoch, oldest first. */
   readonly #touches = new Map<string, Touch[]>();
-  /** By member and number. */
+  /** The session reports received, keyed by member and report number. */
   readonly #reported = new Map<string, Report>();
 
   constructor(member: EndingMember, problem: Problem) {
@@ -55,7 +57,7 @@ export class ConfirmedEnds {
   }
 
   reported(from: string, { number, touched }: SessionReport): void {
-    // A frame may come twice, and the first is what is answered.
+    // A frame may be delivered twice. The reply refers to the first delivery.
     const report = `${from} ${number}`;
     if (this.#reported.has(report)) return;
     const atMs = this.#member.countedMs();
@@ -79,7 +81,10 @@ export class ConfirmedEnds {
     );
   }
 
-  /** Touches that came when an end was decided are refused, and never counted. */
+  /**
+   * Records the verdict for each touch. Touches that arrived after the expiry was decided are
+   * rejected and never count.
+   */
   #settle({ touches }: Report, { refused }: SessionReportReply): void {
     for (const touch of touches) {
       touch.answer = refused.includes(touch.session) ? 'refused' : 'taken';
@@ -87,7 +92,9 @@ export class ConfirmedEnds {
     }
   }
 
-  /** New in its log: its own proposals, while it leads. */
+  /**
+   * Inspects new batches in the member's log, which are its own proposals while it is the leader.
+   */
   writing(runs: readonly Run[]): void {
     const raft = this.#member.raft();
     if (raft?.role !== 'leader') return;
@@ -130,7 +137,10 @@ export class ConfirmedEnds {
       this.#weigh(touch, problemFrom(touch.atMs));
   }
 
-  /** `problem`: there is one if this touch counts. */
+  /**
+   * Reports `violation` if the touch was acknowledged, or defers it until the touch's verdict is
+   * known.
+   */
   #weigh(touch: Touch, problem: string | undefined): void {
     if (touch.answer === 'taken' && problem !== undefined) this.#problem(problem);
     else if (touch.answer === undefined) touch.disputed = problem;
@@ -141,7 +151,10 @@ interface Touch {
   readonly session: SessionId;
   readonly atMs: number;
   answer: 'taken' | 'refused' | undefined;
-  /** An end was decided that is wrong if this touch counts: its answer will say. */
+  /**
+   * A violation to report if this touch is acknowledged, because the session's expiry was then
+   * premature.
+   */
   disputed: string | undefined;
 }
 
@@ -150,5 +163,5 @@ interface Report {
   readonly touches: readonly Touch[];
 }
 
-/** Times that were added up in another order. */
+/** Tolerance for floating-point error in times that were summed in a different order. */
 const ROUNDING_MS = 0.001;

@@ -1,6 +1,7 @@
 /**
- * A session that nobody keeps alive goes (I13): at the end none stands whose client last gave a sign of life, acknowledged
- * or not, longer ago than its timeout and what elections and ticks may add.
+ * Checks that abandoned sessions expire (I13). At the end of a run, no session may exist whose last
+ * heartbeat, acknowledged or not, is older than its timeout plus the time that elections and ticks
+ * may add.
  */
 
 import type { SessionInfo } from '../../../../src/model/session.js';
@@ -9,12 +10,15 @@ import { RATE_ERROR } from '../../clock.js';
 import type { Problem } from '../../parts.js';
 import type { SessionRecord } from '../history.js';
 
-/** An election, the countdowns of a new leader, and the ticks until an end is proposed. */
+/**
+ * Time allowed for an election, the new leader's expiry timers, and the ticks until the expiry is
+ * proposed.
+ */
 const SLACK_MS = 2_000;
 
 export interface AtTheEnd {
   readonly nowMs: number;
-  /** Before this, there was nobody to end a session. */
+  /** The time from which the cluster was able to expire sessions. */
   readonly keptFromMs: number;
   readonly sessions: readonly SessionRecord[];
   attachedMs(session: number): number | undefined;
@@ -32,7 +36,10 @@ export class DeadSessions {
     for (const session of tree.sessions()) this.#check(session, known.get(session.id), end);
   }
 
-  /** Without a record: its client died before it was told that it has a session. */
+  /**
+   * Checks one session. It has no record if its client died before learning that the session was
+   * opened.
+   */
   #check(
     { id, timeoutMs }: Pick<SessionInfo, 'id' | 'timeoutMs'>,
     record: SessionRecord | undefined,
@@ -40,7 +47,7 @@ export class DeadSessions {
   ): void {
     const isOver = record === undefined || record.told !== undefined;
     const goneMs = isOver ? 0 : (record.diedMs ?? nowMs);
-    // A request for it may have been under way for long after its client was gone.
+    // An attach request may have been in flight long after its client died.
     const silentMs = nowMs - Math.max(goneMs, keptFromMs, attachedMs(id) ?? 0);
     if (silentMs > timeoutMs * (1 + RATE_ERROR) + SLACK_MS)
       this.#problem(`I13: session ${id} of ${record?.client} lives, nobody for ${silentMs} ms`);

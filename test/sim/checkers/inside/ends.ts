@@ -1,6 +1,7 @@
 /**
- * At the end, after healing (I21): whoever is to stand is up, none is stuck, all hold the same. Before that, a member
- * that stops, fences itself or sees a split did so without a reason: reasons are for those who damage disks.
+ * Checks convergence after healing (I21): every member that should be running is up, none is stuck,
+ * and all have the same state. During the run, any member that stops, fences itself or detects
+ * divergence is a violation, because only tests that damage disks give it a reason to.
  */
 import type { Problem, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';

@@ -1,6 +1,7 @@
 /**
- * Every entry that was ever in any log. An index and a term name one entry, and that one has one before it: when
- * that always holds, two logs that agree at one place agree up to there (I2, log matching), however long they are.
+ * Records every entry that has appeared in any log, to check the Log Matching property (I2). If an
+ * index and term always identify one entry with one predecessor, then two logs that agree at one
+ * index agree on all earlier entries, however long they are.
  */
 import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
 import type { Configuration, Run, RunKind } from '../../../../src/model/raft-log.js';
@@ -12,7 +13,9 @@ export interface Entry {
   readonly kind: RunKind;
   readonly time: number;
   readonly bytes: Uint8Array;
-  /** Of the entry before it; undefined where only what followed was ever seen. */
+  /**
+   * The term of the preceding entry. Undefined if only logs that start at this entry were observed.
+   */
   before: number | undefined;
 }
 
@@ -21,13 +24,13 @@ export interface NotedConfiguration {
   readonly configuration: Configuration;
 }
 
-/** No run comes near so many terms. */
+/** An upper bound on the terms of any simulation run, used to pack index and term into one key. */
 const TERMS_MAX = 2 ** 20;
 
 export class Entries {
   readonly #problem: Problem;
   readonly #known = new Map<number, Entry>();
-  /** In the order in which logs first held them. */
+  /** The configuration entries, in the order in which they first appeared in a log. */
   readonly configurations: NotedConfiguration[] = [];
 
   constructor(problem: Problem) {
@@ -38,7 +41,7 @@ export class Entries {
     return this.#known.get(index * TERMS_MAX + term);
   }
 
-  /** A log holds this run behind an entry of the term `before`. */
+  /** Records that a log contains this batch after an entry with the given term. */
   add(run: Run, before: number | undefined): void {
     for (let i = 0; i < run.count; i++) this.#addOne(run, i, i === 0 ? before : run.term);
   }

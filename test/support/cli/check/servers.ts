@@ -1,11 +1,13 @@
-/** Servers for checks, each ended with the test that started it. */
+/**
+ * Target servers for health check tests. Each server is closed when the test that started it ends.
+ */
 import { createServer as createHttp, type RequestListener } from 'node:http';
 import { type AddressInfo, createServer as createTcp, type Server, type Socket } from 'node:net';
 import { Server as GrpcServer, ServerCredentials } from '@grpc/grpc-js';
 import type { HealthImplementation } from 'grpc-health-check';
 import { onTestFinished } from 'vitest';
 
-/** Resolves with its port. */
+/** Starts listening on 127.0.0.1 and resolves with the port. */
 export async function listen(server: Server, wanted = 0): Promise<number> {
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {
@@ -25,12 +27,12 @@ export function httpServer(answer: RequestListener): Promise<number> {
   return listen(createHttp(answer));
 }
 
-/** Accepts, reads, and never says a word. */
+/** Starts a TCP server that accepts connections and reads from them, but never responds. */
 export function silentServer(): Promise<number> {
   return listen(createTcp((socket) => socket.resume()));
 }
 
-/** A port where nobody listens. */
+/** Returns a port on which nothing is listening. */
 export async function closedPort(): Promise<number> {
   const server = createTcp();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -1,4 +1,7 @@
-/** Real grpc-js servers that say who they are, and channels of either generation that ask them. */
+/**
+ * Real grpc-js servers that respond with their name, and clients for both supported grpc-js
+ * versions that call them.
+ */
 import * as current from '@grpc/grpc-js';
 import { HealthImplementation, type ServingStatus } from 'grpc-health-check';
 import * as older from 'grpc-js-1.13';
@@ -6,7 +9,10 @@ import type { GrpcLibrary } from '../../../../src/integrations/grpc/index.js';
 
 export type GrpcJs = typeof current;
 
-/** The same suite for each: what differs between them is nobody else's business. */
+/**
+ * The grpc-js versions to test. The same suite runs against each, because their differences must
+ * not be visible to users.
+ */
 export const GENERATIONS: readonly (readonly [string, GrpcJs])[] = [
   ['the current grpc-js', current],
   ['grpc-js 1.13', older satisfies GrpcLibrary as unknown as GrpcJs],
@@ -29,13 +35,13 @@ export interface NamedServer extends AsyncDisposable {
   readonly port: number;
   readonly answered: number;
   setHealth(status: ServingStatus): void;
-  /** Calls wait until let go. */
+  /** Holds all responses until `releaseResponses` is called. */
   hold(): void;
   letGo(): void;
   readonly held: number;
-  /** Calls fail with this status; 0: they are answered again. */
+  /** Makes calls fail with this gRPC status code. Pass 0 to make them succeed again. */
   fail(code: number): void;
-  /** As by kill -9: connections are cut, calls with them. */
+  /** Simulates `kill -9`: closes all connections and aborts their calls. */
   cut(): void;
 }
 
@@ -96,13 +102,13 @@ export async function startServer(
 }
 
 export interface Caller extends Disposable {
-  /** Name of the server that answered. */
+  /** Makes one call and resolves with the name of the server that responded. */
   who(options?: {
     readonly withinMs?: number;
     readonly waitForReady?: boolean;
     readonly key?: string;
   }): Promise<string>;
-  /** How often each of `times` calls was answered by whom. */
+  /** Makes `times` calls and returns how many each server handled. */
   spread(times: number): Promise<Record<string, number>>;
 }
 

@@ -1,4 +1,6 @@
-/** Real HTTP servers that say who they are, and a view of them on a real cluster. */
+/**
+ * Real HTTP servers that respond with their name, and a discovery view of them on a real cluster.
+ */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Dispatcher } from 'undici';
@@ -19,11 +21,11 @@ export interface HttpServer extends AsyncDisposable {
   readonly name: string;
   readonly port: number;
   readonly server: Server;
-  /** Open connections. */
+  /** Number of currently open connections. */
   readonly sockets: number;
-  /** How many connections there were in all. */
+  /** Total number of connections accepted so far. */
   readonly accepted: number;
-  /** As by kill -9. */
+  /** Simulates `kill -9`: stops listening and resets all connections. */
   cut(): void;
 }
 
@@ -35,7 +37,8 @@ export const sayName =
   };
 
 export async function startServer(name: string, answer = sayName(name)): Promise<HttpServer> {
-  // Idle connections stay open through any test: who closes one does it on purpose.
+  // Use a keep-alive timeout longer than any test, so that idle connections close only when a test
+  // closes them.
   const server = createServer({ keepAliveTimeout: 300_000 }, answer);
   const sockets = new Set<Socket>();
   let accepted = 0;
@@ -65,11 +68,17 @@ export async function startServer(name: string, answer = sayName(name)): Promise
   };
 }
 
-/** A cluster of one, a client, and servers that go with it. */
+/**
+ * Test fixture with a single-member cluster, a client, and HTTP servers that are closed together
+ * with it.
+ */
 export class World implements AsyncDisposable {
   readonly cluster: TestCluster;
   readonly client: Client;
-  /** Each in turn whatever it answers, so that tests can count. */
+  /**
+   * Discovery of `web` with plain round-robin. Ejection and circuit breakers are off, so that tests
+   * can count requests exactly.
+   */
   readonly discovery: Discovery;
   readonly #servers: HttpServer[] = [];
 
@@ -95,14 +104,14 @@ export class World implements AsyncDisposable {
     return { server, registration: await this.register(name, { port: server.port, ...rest }) };
   }
 
-  /** On the roll, and nobody is there. */
+  /** Registers an instance on a port where nothing is listening. */
   async registerDead(name: string): Promise<Registration> {
     const server = await startServer(name);
     await server[Symbol.asyncDispose]();
     return this.register(name, { port: server.port });
   }
 
-  /** Resolves when the view has it. */
+  /** Registers an instance and resolves when the discovery view contains it. */
   async register(
     id: string,
     { address = '127.0.0.1', port, ...rest }: { readonly port: number } & RegisterOptions,
@@ -128,7 +137,10 @@ export interface Reported {
   readonly latencyMs: number | undefined;
 }
 
-/** What is picked and reported through a view, while it goes on as before. */
+/**
+ * Records the picks and the reported call results of a discovery view, without changing its
+ * behavior.
+ */
 export function listenTo(discovery: { acquire(options?: PickOptions): PickHandle }): {
   readonly reports: Reported[];
   underWay(): number;
@@ -151,14 +163,14 @@ export function listenTo(discovery: { acquire(options?: PickOptions): PickHandle
 
 type Ask = Partial<Dispatcher.RequestOptions>;
 
-/** Resolves with the name of who answered. */
+/** Sends one request and resolves with the name of the server that responded. */
 export async function ask(dispatcher: Dispatcher, options: Ask = {}): Promise<string> {
   const request = { origin: 'http://web.rollcall', path: '/', method: 'GET', ...options };
   const { body } = await dispatcher.request(request);
   return body.text();
 }
 
-/** How many of so many requests each has answered. */
+/** Sends `times` requests and returns how many each server handled. */
 export async function spread(
   dispatcher: Dispatcher,
   times: number,

@@ -1,4 +1,7 @@
-/** A cluster of one member in this process for a whole file, and what tests of served servers look at. */
+/**
+ * Setup for tests of `serve`: a single-member in-process cluster shared by a whole test file, and
+ * helpers to inspect the registered instance.
+ */
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import type { Client, Instance } from '../../../../src/client/index.js';
 import type {
@@ -9,15 +12,17 @@ import type {
 import { serve } from '../../../../src/integrations/servers/index.js';
 import { startTestCluster, type TestCluster } from '../../test-cluster.js';
 
-/** No signals: the runner has its own. */
+/**
+ * Default `serve` options for tests. Signal handling is off, because the test runner has its own.
+ */
 export const CALM: ServeOptions = { host: '127.0.0.1', signals: false, drainWaitMs: 50 };
 
 export interface Stage {
   readonly cluster: TestCluster;
   readonly client: Client;
-  /** Stopped with the test. */
+  /** Serves an app, and stops it when the test ends. */
   serve(service: string, app: App, options?: ServeOptions): Promise<RunningServer>;
-  /** The one instance of the service, as the roll has it. */
+  /** Returns the service's only registered instance, or undefined if there is none. */
   find(service: string): Promise<Instance | undefined>;
 }
 
@@ -47,7 +52,10 @@ export function useStage(): Stage {
   };
 }
 
-/** Resolves once the roll is followed, to what tells the states of the one instance until it leaves, and why it left. */
+/**
+ * Starts watching a service with one instance. Resolves with a function that waits until the
+ * instance leaves, and returns its state changes followed by the reason for leaving.
+ */
 export async function follow(
   client: Client,
   service: string,

@@ -1,4 +1,7 @@
-/** What a program does with the `consul` of npm, from the folder that it runs in: the same acts as go/main.go. */
+/**
+ * Test client for the npm package `consul`, which it loads from the working directory. It has the
+ * same subcommands as go/main.go.
+ */
 import { createRequire } from 'node:module';
 
 const Consul = createRequire(`${process.cwd()}/`)('consul');

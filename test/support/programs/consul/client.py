@@ -25,7 +25,7 @@ def serve(client, service, name, port):
     agent = client.agent
     check = consul.Check.ttl("3s")
     agent.service.register(service, service_id=name, address="127.0.0.1", port=int(port), tags=["by=python"], check=check)
-    # It begins critical.
+    # A new TTL check starts as critical, so pass it right away.
     agent.check.ttl_pass(f"service:{name}")
     print("registered", flush=True)
     told = []

@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ThreadLocalRandom;
 
-/** A program that uses Netflix' own client: java Caller URLS PORT. */
+/** Test caller that uses Netflix's own Eureka client: java Caller URLS PORT. */
 final class Caller {
   public static void main(String[] args) throws Exception {
     Map.of(
@@ -47,7 +47,7 @@ final class Caller {
     try {
       while (System.in.read() >= 0) { }
     } catch (IOException closed) {
-      // As at the end.
+      // Treat a read error like the end of the input.
     }
   }
 

@@ -1,4 +1,7 @@
-/** A program that uses npm's `eureka-js-client`: node caller.mjs URLS PORT, from a folder that has the package. */
+/**
+ * Test caller that uses the npm package `eureka-js-client`. Run `node caller.mjs URLS PORT` in a
+ * directory where that package is installed.
+ */
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 

@@ -25,7 +25,10 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.data.ACL;
 
-/** Curator's framework, and what its recipes do while members and sessions end. */
+/**
+ * Compatibility test for the Curator framework, including how its recipes behave when members fail
+ * and sessions expire.
+ */
 final class CuratorClient {
   private final String members;
   private final CuratorFramework client;
@@ -110,7 +113,8 @@ final class CuratorClient {
       try (PersistentWatcher watcher = new PersistentWatcher(client, "/seen", true)) {
         watcher.getListenable().addListener((event) -> seen.add(text(event)));
         watcher.start();
-        // Armed in the background: an answer to a later request comes after that.
+        // The watch is set in the background. The response to a later request confirms that it is
+        // in place.
         client.checkExists().forPath("/seen");
         client.create().forPath("/seen/below");
         client.delete().forPath("/seen/below");

@@ -9,8 +9,11 @@ import org.apache.curator.x.discovery.ServiceInstance;
 import org.apache.curator.x.discovery.details.ServiceCacheListener;
 
 /**
- * Curator's service discovery, for as long as it lives. usage: CuratorDiscovery MEMBERS SERVICE [ID PORT [alone]]
- * Registers when it has an id, and prints who is there whenever that changes; alone it only registers.
+ * Runs Curator's service discovery until it is killed. Usage: CuratorDiscovery MEMBERS SERVICE [ID
+ * PORT [alone]]
+ *
+ * Registers an instance if ID is given, and prints the instance list on every change. With `alone`,
+ * it only registers.
  */
 final class CuratorDiscovery {
   public static void main(String[] args) throws Exception {

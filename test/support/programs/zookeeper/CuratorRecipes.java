@@ -35,7 +35,7 @@ import org.apache.curator.framework.recipes.shared.SharedCount;
 import org.apache.curator.framework.state.ConnectionState;
 import org.apache.curator.retry.RetryNTimes;
 
-/** Curator's recipes, each between two clients. */
+/** Compatibility test for Curator's recipes, each exercised by two clients. */
 final class CuratorRecipes {
   private final CuratorFramework one;
   private final CuratorFramework two;
@@ -210,7 +210,7 @@ final class CuratorRecipes {
     });
   }
 
-  /** Without somewhere to put what is taken it only gives. */
+  /** Returns a queue builder. If `taken` is null, the queue is a producer only. */
   private QueueBuilder<String> builder(BlockingQueue<String> taken, String path) {
     QueueSerializer<String> text = new QueueSerializer<>() {
       public byte[] serialize(String item) {
@@ -268,7 +268,10 @@ final class CuratorRecipes {
     return new DistributedAtomicLong(client, "/atomic", new RetryNTimes(100, 1));
   }
 
-  /** ZooKeeper before 3.9 lets a one-shot watch end a persistent one of the same client at the same path. */
+  /**
+   * Tests the cache recipes. In ZooKeeper before 3.9, a one-shot watch cancels the same client's
+   * persistent watch on the same path, so CuratorCache uses a separate client.
+   */
   private void caches() {
     Steps.feature("caches");
     Steps.step("each kind ends up with what the tree has", () -> {

@@ -23,7 +23,7 @@ import org.apache.zookeeper.recipes.leader.LeaderElectionSupport;
 import org.apache.zookeeper.recipes.lock.WriteLock;
 import org.apache.zookeeper.recipes.queue.DistributedQueue;
 
-/** ZooKeeper's own client, and the recipes that come with it. */
+/** Compatibility test for the official ZooKeeper Java client and its bundled recipes. */
 final class JavaClient {
   private final String members;
   private final ZooKeeper client;
@@ -307,7 +307,10 @@ final class JavaClient {
     });
   }
 
-  /** The client asks lists whether they hold null, which List.of refuses. */
+  /**
+   * Returns a single-entry ACL. It avoids List.of, which throws when the client calls
+   * contains(null).
+   */
   private static List<ACL> list(int allowed, Id who) {
     return Arrays.asList(new ACL(allowed, who));
   }
@@ -346,7 +349,8 @@ final class JavaClient {
       LeaderElectionSupport second = candidate(other, "second");
       Steps.same("first", second.getLeaderHostName());
       first.stop();
-      // The other member may not know of it yet, and the recipe reads each node that it was shown.
+      // Sync first, because the other client's member may lag, and the recipe reads every node that
+      // it lists.
       other.sync("/election", (code, path, context) -> { }, null);
       Steps.until("the second leads", () -> "second".equals(second.getLeaderHostName()));
       second.stop();
@@ -431,14 +435,17 @@ final class JavaClient {
     });
   }
 
-  /** The change is made by another client, while this one may be between two members. */
+  /**
+   * Checks that the session and watches survive a fault. Another client makes the changes, while
+   * this one may still be failing over.
+   */
   private void survives(String path, String fault) throws Exception {
     long id = client.getSessionId();
     Plain.Events once = new Plain.Events();
     Plain.Events lasting = new Plain.Events();
     Plain.create(client, path, "", CreateMode.EPHEMERAL);
     client.getData(path, once, null);
-    // More than fits into one message when they are set again.
+    // Set more watches than fit in one message when the client restores them after reconnecting.
     String absent = path + "-" + "x".repeat(200) + "-";
     Plain.Events created = new Plain.Events();
     for (int i = 0; i < 2_000; i++) client.exists(absent + i, created, (c, p, x, s) -> {}, null);

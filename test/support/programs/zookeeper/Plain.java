@@ -12,13 +12,16 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
 
-/** What the steps of ZooKeeper's own client have in common: handles, nodes, and events in order. */
+/**
+ * Helpers for tests with the plain ZooKeeper client: connecting, node operations and ordered event
+ * recording.
+ */
 final class Plain {
   static final int TIMEOUT_MS = 10_000;
-  /** Short enough to wait for. */
+  /** A session timeout that is short enough for a test to wait for its expiry. */
   static final int SHORT_MS = 3_000;
 
-  /** Events as text, to be compared. */
+  /** A watcher that queues events and returns them as text for assertions. */
   static final class Events implements Watcher {
     private final BlockingQueue<WatchedEvent> seen = new LinkedBlockingQueue<>();
 
@@ -56,12 +59,17 @@ final class Plain {
     return new String(client.getData(path, false, null), UTF_8);
   }
 
-  /** What others did before is seen by what this client asks from here on. */
+  /**
+   * Syncs with the leader, so that this client's later reads see all earlier writes of other
+   * clients.
+   */
   static void sync(ZooKeeper client) {
     client.sync("/", (code, path, context) -> {}, null);
   }
 
-  /** As every program with this client has to, when members come and go. */
+  /**
+   * Retries a call on connection loss, as every ZooKeeper application must while members restart.
+   */
   static <T> T retry(Callable<T> call) throws Exception {
     while (true) {
       try {
@@ -76,7 +84,7 @@ final class Plain {
     return client.getChildren(path, false).stream().sorted().toList();
   }
 
-  /** The port of the member that this client is connected to. */
+  /** Returns the port of the member that this client is connected to. */
   static String port(ZooKeeper client) {
     return client.toString().replaceAll("(?s).*remoteserver:[^:]*:(\\d+).*", "$1");
   }

@@ -4,7 +4,10 @@ import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.ZooKeeper;
 
-/** A client that reads one node for as long as it runs: what it says when the cluster is another one. */
+/**
+ * A client that polls one node forever and prints each new value or session expiry. Used to test
+ * what it sees when the cluster is replaced.
+ */
 final class Returning {
   public static void main(String[] args) throws Exception {
     ZooKeeper client = Plain.open(args[0], 4_000);
@@ -19,7 +22,7 @@ final class Returning {
         System.out.println("expired");
         client = new ZooKeeper(args[0], 4_000, (event) -> {});
       } catch (KeeperException lost) {
-        // It comes back by itself.
+        // Ignore connection loss. The client reconnects automatically.
       }
     }
   }

@@ -5,7 +5,10 @@ import java.util.Arrays;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 
-/** Takes named steps, one line each, and asks the test for what no client can do. */
+/**
+ * Minimal test harness. Runs named steps, prints one result line for each, and asks the parent test
+ * to inject faults.
+ */
 final class Steps {
   static final long PATIENCE_MS = Long.getLong("patience", 20_000);
   private static final BufferedReader IN = new BufferedReader(new InputStreamReader(System.in));
@@ -19,7 +22,7 @@ final class Steps {
     feature = name;
   }
 
-  /** A step that fails does not keep the next from being taken. */
+  /** Runs a step and prints its result. A failure does not stop later steps. */
   static boolean step(String name, Body body) {
     String of = feature + ": " + name;
     try {
@@ -38,7 +41,7 @@ final class Steps {
     }
   }
 
-  /** Those after it build on it. */
+  /** Runs a step that later steps depend on, and exits if it fails. */
   static void need(String name, Body body) {
     if (!step(name, body)) end();
   }
@@ -72,7 +75,7 @@ final class Steps {
     }
   }
 
-  /** Threads that clients leave behind do not keep the program. */
+  /** Exits explicitly, so that leftover client threads do not keep the JVM alive. */
   static void end() {
     say("end");
     System.exit(0);

@@ -1,4 +1,6 @@
-/** node-zookeeper-client of npm. usage: node-client.mjs MEMBERS */
+/**
+ * Compatibility checks with the npm package node-zookeeper-client. Usage: node-client.mjs MEMBERS
+ */
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,14 +10,14 @@ import zookeeper from 'node-zookeeper-client';
 const [members] = process.argv.slice(2);
 const { ACL, CreateMode, Exception, Id, Permission } = zookeeper;
 const TIMEOUT_MS = 10_000;
-/** Short enough to wait for. */
+/** A session timeout that is short enough for a test to wait for the expiry. */
 const SHORT_MS = 3_000;
 const PATIENCE_MS = 20_000;
 
 const say = (line) => process.stdout.write(`${line}\n`);
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
-/** A step that fails does not keep the next from being taken. */
+/** Runs one named step and prints its result. A failed step does not stop the later ones. */
 async function step(name, body) {
   try {
     await body();
@@ -44,7 +46,7 @@ async function fails(code, promise) {
   same(code, failed);
 }
 
-/** A client whose calls are awaited; `z.data(path)` and the like for what the steps need. */
+/** Connects a client and returns promise-based wrappers for the calls that the steps use. */
 async function connect(sessionTimeout = TIMEOUT_MS) {
   const client = zookeeper.createClient(members, { sessionTimeout, spinDelay: 100, retries: 100 });
   client.connect();
@@ -62,7 +64,7 @@ async function connect(sessionTimeout = TIMEOUT_MS) {
   return { client, ...calls, children, port, session: () => client.getSessionId().toString('hex') };
 }
 
-/** Events as text, in order. */
+/** Creates a watcher that records events as text, in order. */
 function eventLog() {
   const seen = [];
   const watcher = (event) => seen.push(`${event.name} ${event.path}`);
@@ -143,7 +145,10 @@ await step('access lists: what is granted to a user is kept from others', async 
   owner.client.close();
 });
 
-/** The change is made by another client, while this one may be between two members. */
+/**
+ * Checks that the session, its ephemeral node and its watch survive a fault. A second client writes
+ * while this one may be reconnecting.
+ */
 async function survives(path, fault) {
   const session = z.session();
   const events = eventLog();

@@ -1,4 +1,7 @@
-/** A server that registers itself, with node-zookeeper-client. usage: registering.mjs MEMBERS PATH */
+/**
+ * Test program that registers an instance with node-zookeeper-client. Usage: registering.mjs
+ * MEMBERS PATH
+ */
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import zookeeper from 'node-zookeeper-client';

@@ -1,13 +1,13 @@
 /**
- * A client of npm that writes for as long as it lives, in a new session whenever one has expired, and says the zxid of each
- * write. usage: writes.mjs MEMBERS PATH
+ * Writes continuously with node-zookeeper-client and prints the zxid of each write. It opens a new
+ * session whenever one expires. Usage: writes.mjs MEMBERS PATH
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import zookeeper from 'node-zookeeper-client';
 
 const [members, path] = process.argv.slice(2);
 const PACE_MS = 20;
-/** A request that was sent before a session expired may have no answer. */
+/** Timeout for each request, because one sent before a session expired may never get a response. */
 const PATIENCE_MS = 1_000;
 
 let client;

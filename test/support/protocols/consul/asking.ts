@@ -1,4 +1,4 @@
-/** A member with its Consul door, asked as Consul's clients ask. */
+/** Test harness with one member and its Consul-compatible API, queried as Consul clients do. */
 
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
@@ -10,7 +10,7 @@ import { Harness } from '../grpc/harness.js';
 export interface Said {
   readonly status: number;
   readonly headers: Headers;
-  /** Of `X-Consul-Index`. */
+  /** The value of the `X-Consul-Index` header. */
   readonly index: number;
   // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
   readonly body: any;
@@ -19,7 +19,7 @@ export interface Said {
 export class ConsulHarness {
   readonly harness: Harness;
   readonly base: string;
-  /** Of somebody who uses the SDK at the same member. */
+  /** An SDK client connected to the same member. */
   readonly roll: Client;
 
   private constructor(harness: Harness) {
@@ -28,7 +28,10 @@ export class ConsulHarness {
     this.roll = connect(harness.address);
   }
 
-  /** `clientAddress`: where the member tells others that clients reach it. `checks`: where members may make them. */
+  /**
+   * Starts the harness. `clientAddress` is the client address that the member advertises. `checks`
+   * lists the addresses that members may health-check.
+   */
   static async start({
     clientAddress = '127.0.0.1:2',
     checks,

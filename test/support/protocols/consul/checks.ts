@@ -1,4 +1,7 @@
-/** Targets and results of the HTTP and TCP checks that a member runs. */
+/**
+ * Test helpers for the HTTP and TCP health checks that a member runs: target servers and check
+ * results.
+ */
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -19,7 +22,7 @@ export async function serve(
   return { server, port: (server.address() as AddressInfo).port };
 }
 
-/** The status of the first instance of a service. */
+/** Returns the check status of the first instance of a service. */
 export async function checkStatus(
   consul: ConsulHarness,
   service: string,

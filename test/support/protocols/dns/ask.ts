@@ -1,4 +1,4 @@
-/** Questions to a DNS door, as dns-packet writes and reads them. */
+/** Test helpers that send queries to a member's DNS listener, using dns-packet. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type Packet, type RecordType } from 'dns-packet';
@@ -10,7 +10,10 @@ export const question = (name: string, type: RecordType): Packet => ({
   questions: [{ name, type }],
 });
 
-/** `additionals` go into every query, such as the OPT record of EDNS. */
+/**
+ * Returns a function that sends a UDP query to `address`. `additionals`, such as an EDNS OPT
+ * record, are added to every query.
+ */
 export function askAt(address: string, additionals: readonly object[] = []) {
   const port = Number(address.split(':')[1]);
   return async (name: string, type: RecordType): Promise<Packet & { readonly rcode: string }> => {

@@ -1,4 +1,4 @@
-/** One real member with its gRPC door on loopback, and callers for it. */
+/** Test harness with one real member and its gRPC listener on loopback, plus client helpers. */
 import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,10 @@ const STEP_MS = 50;
 
 export const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
-/** Its wall time follows the system clock until `start`, so the election leaves no clock skew. */
+/**
+ * A fast-forward clock whose wall time follows the system clock until `start`, so that
+ * fast-forwarding through the election causes no clock skew.
+ */
 class MemberClock extends FastForwardClock {
   #wallOffsetMs: number | undefined;
 
@@ -53,7 +56,7 @@ export class Harness {
       readonly keepalive?: Keepalive;
       readonly maxConnections?: number;
       readonly further?: readonly DoorOpener[];
-      /** Where it tells others that clients reach it. */
+      /** The client address that the member advertises. */
       readonly clientAddress?: string;
       /** Defaults to a fast-forward clock. Pass `systemTime` for the system clock. */
       readonly time?: Time | undefined;
@@ -100,7 +103,7 @@ export class Harness {
     }
   }
 
-  /** Of the data directory. */
+  /** Reads a file from the member's data directory. */
   file(name: string): Promise<string> {
     return readFile(join(this.#directory, name), 'utf8');
   }
@@ -124,7 +127,7 @@ export class Harness {
     return callOn(this.client, method, message, headers);
   }
 
-  /** A server-streaming call as a queue. */
+  /** Starts a server-streaming call and returns its messages as a queue. */
   follow<Req, Res>(
     method: Method<Req, Res>,
     message: Outgoing<Req>,
@@ -225,7 +228,7 @@ export class Incoming<Message> {
     });
   }
 
-  /** Takes the first message that fits, dropping those before it. */
+  /** Returns the first message that matches, and discards those before it. */
   async next(fits: (message: Message) => boolean = () => true): Promise<Message> {
     for (;;) {
       while (this.received.length > 0) {
@@ -239,7 +242,7 @@ export class Incoming<Message> {
     }
   }
 
-  /** Reads nothing more until `resume`: a slow client. */
+  /** Stops reading until `resume` is called, to simulate a slow client. */
   pause(): void {
     this.#call.pause();
   }
@@ -263,7 +266,7 @@ interface DuplexCall extends Readable {
   end(): void;
 }
 
-/** A session stream: items one by one. */
+/** A bidirectional session stream whose response frames are flattened into individual items. */
 export class Talk {
   readonly items: Incoming<StreamItem>;
   readonly #call: DuplexCall;

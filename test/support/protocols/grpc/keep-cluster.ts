@@ -1,4 +1,6 @@
-/** A cluster of three members, with a gRPC client for each, for the tests of `Catalog.RegisterTtl`. */
+/**
+ * A cluster of three members, with a gRPC client for each, for the tests of `Catalog.RegisterTtl`.
+ */
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll } from 'vitest';
 import { services } from '../../../../src/rpc/definitions.js';
@@ -10,7 +12,10 @@ import { callOn } from './harness.js';
 const { Catalog } = services;
 export const TTL_MS = 2_000;
 export const WEB = { service: 'web', id: 'a', address: '10.0.0.1', port: 80, ttlMs: TTL_MS };
-/** Members keep servers that fall silent together with others: only those that a test is about may end. */
+/**
+ * A registration that does not expire during a test. Members keep serving instances that time out
+ * together, so only the instances under test may expire.
+ */
 export const LASTING = { ...WEB, ttlMs: 600_000 };
 
 /** Starts the cluster before the tests of a file and closes it after them. */

@@ -1,6 +1,6 @@
 /**
- * What clients send that makes no sense, to a real member, and the name of the error that each gets: "OK" when
- * it was taken, the gRPC status where there is no error of ours.
+ * Test helpers that send invalid requests to a real member and return the resulting error code:
+ * "OK" if the request was accepted, or the gRPC status name if there is no Rollcall error.
  */
 import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2';
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
@@ -15,7 +15,10 @@ export type Case = readonly [what: string, answer: Promise<string>, want: string
 
 const same = (bytes: Buffer): Buffer => bytes;
 
-/** For the tests of one file: after each, the member still answers and holds what it held. */
+/**
+ * Starts a member for the tests of one file. After each test, it checks that the member still
+ * responds and still has its data.
+ */
 export function useThrower(): Thrower {
   const thrower = new Thrower();
   beforeAll(async () => {
@@ -31,7 +34,7 @@ export function useThrower(): Thrower {
 }
 
 class Thrower {
-  /** From the first hook on. */
+  /** Set by the `beforeAll` hook. */
   harness!: Harness;
 
   of<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<string> {
@@ -42,7 +45,7 @@ class Thrower {
     return this.send(method, Buffer.concat(parts));
   }
 
-  /** As the first operation of a session stream. */
+  /** Sends an operation as the first one of a session stream. */
   async first(operation: Outgoing<StreamOperation>): Promise<string> {
     const talk = this.harness.stream();
     talk.send({ operations: [{ id: 1, ...operation }] });
@@ -84,7 +87,10 @@ function nameOf(error: ServiceError | null): string {
     : codec('ErrorDetail').decode(bytes as Buffer).code;
 }
 
-/** A call as no client of grpc-js makes it: one frame with the flag that says "compressed". */
+/**
+ * Sends a raw HTTP/2 call with one frame that has the compressed flag set, which a grpc-js client
+ * cannot be made to do.
+ */
 export function compressed(
   session: ClientHttp2Session,
   encoding: string,
@@ -112,7 +118,7 @@ export function compressed(
   });
 }
 
-/** One row of the fault table: every case at once, each by its exact answer. */
+/** Awaits all cases concurrently and expects each to yield exactly its expected error code. */
 export async function expectAnswers(cases: readonly Case[]) {
   const got = await Promise.all(cases.map(async ([what, answer]) => [what, await answer]));
   expect(got).toEqual(cases.map(([what, , want]) => [what, want]));

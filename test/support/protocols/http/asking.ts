@@ -1,4 +1,4 @@
-/** A member with its HTTP door, asked as a program would that knows no types. */
+/** Test harness with one member and its HTTP listener, queried as an untyped REST client would. */
 
 import type { Time } from '../../../../src/lib/environment.js';
 import { openHttpDoor } from '../../../../src/protocols/http/server.js';
@@ -31,7 +31,7 @@ export class HttpHarness {
     return this.harness.stop();
   }
 
-  /** `path`: below /api/v1. */
+  /** Sends a request. `path` is relative to /api/v1. */
   async ask(path: string, options: RequestInit = {}): Promise<Answer> {
     const response = await fetch(`${this.base}/api/v1${path}`, options);
     const said = await response.text();
@@ -40,7 +40,7 @@ export class HttpHarness {
     return { status: response.status, headers: response.headers, body };
   }
 
-  /** Its server-sent events. */
+  /** Opens a stream of server-sent events. */
   async follow(path: string, headers: Record<string, string> = {}): Promise<Events> {
     const away = new AbortController();
     const accept = 'text/event-stream';
@@ -67,15 +67,15 @@ export interface ServerEvent {
   readonly data: any;
 }
 
-/** As an EventSource reads them. */
+/** Parses server-sent events as an EventSource does. */
 export class Events {
   readonly #chunks: AsyncIterator<Uint8Array>;
   readonly #away: AbortController;
   readonly #decoder = new TextDecoder();
   #text = '';
-  /** What whoever comes again names. */
+  /** The last event id, which a reconnecting client sends as `Last-Event-ID`. */
   lastId = '';
-  /** Comments. */
+  /** The number of keep-alive comments received. */
   signsOfLife = 0;
 
   constructor(response: Response, away: AbortController) {
@@ -83,7 +83,10 @@ export class Events {
     this.#away = away;
   }
 
-  /** The next one by that name; undefined: there are no more. */
+  /**
+   * Returns the next event, or the next one with the given name. Returns undefined when the stream
+   * has ended.
+   */
   async next(event?: string): Promise<ServerEvent | undefined> {
     for (;;) {
       const end = this.#text.indexOf('\n\n');
@@ -103,7 +106,7 @@ export class Events {
     this.#away.abort();
   }
 
-  /** It is over, too, when we have gone. */
+  /** Reads the next chunk. A stream that the test has closed counts as ended. */
   async #read(): Promise<IteratorResult<Uint8Array>> {
     try {
       return await this.#chunks.next();

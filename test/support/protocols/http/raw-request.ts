@@ -1,4 +1,6 @@
-/** An HTTP request with full control of its target and headers, which `fetch` does not give. */
+/**
+ * Sends HTTP requests with full control over the target and headers, which `fetch` does not allow.
+ */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 
@@ -8,7 +10,7 @@ export interface RawRequest {
   readonly body?: string;
 }
 
-/** `address` is HOST:PORT. */
+/** Sends a request to `address`, given as HOST:PORT, and returns the status and body. */
 export function sendRaw(
   address: string,
   path: string,

@@ -1,10 +1,13 @@
-/** A member caches each view of the web UI. These helpers expire that cache in virtual time. */
+/** Test helpers that expire a member's web UI view cache in virtual time. */
 import { afterAll, beforeAll, vi } from 'vitest';
 import { PAGE_PAUSE_MS } from '../../../../src/model/limits.js';
 import { PATIENCE_MS } from '../../patience.js';
 import type { Harness } from '../grpc/harness.js';
 
-/** Caches views for PAGE_PAUSE_MS in this file. Otherwise the period grows with CPU time. */
+/**
+ * Fixes the view refresh interval at `PAGE_PAUSE_MS` for the current test file. Otherwise it grows
+ * with CPU time.
+ */
 export function useFixedRefreshInterval(): void {
   beforeAll(() => {
     vi.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });

@@ -1,24 +1,33 @@
-/** What is tried of everybody, by the SDK. Each leaves the cluster as it was for the next one. */
+/**
+ * The SDK operations that the permission matrix runs for every grant. Each leaves the cluster
+ * usable for the next.
+ */
 
 import type { Client } from '../../../../src/client/index.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 
 export interface Attempt {
   readonly client: Client;
-  /** Somebody else, who may do everything. */
+  /** A second client with full permissions, used for setup. */
   readonly other: Client;
-  /** For what he makes: nobody else uses it. */
+  /** A unique name for the nodes and instances that the operation creates. */
   readonly name: string;
 }
 
-/** Resolves with what was shown, where that differs; rejects with DENIED when it is refused. */
+/**
+ * An operation under test. Resolves with a summary of the visible results if they depend on
+ * permissions, and rejects with DENIED if it is not allowed.
+ */
 export type Operation = (attempt: Attempt) => Promise<unknown>;
 
 const AT = { address: '10.0.0.1', port: 80 };
 const OPEN = [{ scheme: 'world', id: 'anyone', permissions: 31 }];
 const DRY = { dryRun: true };
 
-/** "all" of what there is, the only one, or "none". */
+/**
+ * Summarizes a filtered list: "all" for several names, the name itself for one, and "none" for
+ * none.
+ */
 function shown(names: readonly string[]): string {
   return names.length > 1 ? 'all' : (names[0] ?? 'none');
 }
@@ -28,7 +37,7 @@ async function first<T>(items: AsyncIterable<T>): Promise<T | undefined> {
   return undefined;
 }
 
-/** An instance of somebody else, for as long as it is needed. */
+/** Runs `action` while an instance registered by the admin client exists. */
 async function withOthers(
   { other, name }: Attempt,
   use: (id: string) => Promise<unknown>,
@@ -140,7 +149,7 @@ const OPERATORS: Record<string, Operation> = {
   'set a quota': ({ client }) => client.admin.setQuota('/config', { maxNodes: 10_000 }),
   'erase what a node held': ({ client }) =>
     client.admin.purgeHistory('/config/limits').catch((error) => {
-      // Whoever may is told that there is nothing.
+      // An authorized client gets NO_NODE, because there is no history to purge.
       if (!isRollcallError(error, 'NO_NODE')) throw error;
     }),
   'see the audit': ({ client }) => first(client.admin.audit()),

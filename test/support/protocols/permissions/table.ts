@@ -1,6 +1,7 @@
 /**
- * Who may do what, as docs/operations/access-control.md says it: written by hand from there, before anything was tried. The first five have
- * the roles that every cluster has, or none; each of the others has one grant and nothing else.
+ * The expected permission matrix, written by hand from docs/operations/access-control.md and
+ * independent of the implementation. The first five clients have a built-in role or no role; each
+ * of the others has exactly one grant.
  */
 export const GRANTS = [
   'admin',
@@ -17,7 +18,10 @@ export const GRANTS = [
 ] as const;
 export type Grant = (typeof GRANTS)[number];
 
-/** x: done. Blank: refused. Another word: what he is shown of it. */
+/**
+ * Expected result per operation and grant: "x" means allowed, blank means denied, and any other
+ * word is the summary of what the client sees.
+ */
 export const EXPECTED = `
 |                                | admin | operator | service | caller | stranger | register web | read web | operate web | read /config | write /config | admin /config |
 | reach a member                 | x     | x        | x       | x      |          | x            | x        | x           | x            | x             | x             |

@@ -1,4 +1,7 @@
-/** What is tried by ZooKeeper's protocol, of users with a name and a password. Each answers with ZooKeeper's code. */
+/**
+ * The ZooKeeper protocol operations of the permission matrix, run by users with a name and
+ * password. Each returns a ZooKeeper result code.
+ */
 import {
   addWatch,
   children,
@@ -14,7 +17,7 @@ import {
 
 const EPHEMERAL = 1;
 
-/** The code of the first that is not 0. */
+/** Sends the requests in order and returns the first non-zero result code, or 0. */
 async function codeOf(talk: Talk, ...requests: readonly Request[]): Promise<number> {
   for (const request of requests) {
     const { code } = await talk.do(...request);
@@ -23,7 +26,10 @@ async function codeOf(talk: Talk, ...requests: readonly Request[]): Promise<numb
   return 0;
 }
 
-/** `name` is for what he makes, and of what somebody else has made for him. */
+/**
+ * The operations by name. `name` is used for the nodes that the client creates, and for those that
+ * the admin created for it.
+ */
 export const BY_ZOOKEEPER: Readonly<Record<string, (talk: Talk, name: string) => Promise<number>>> =
   {
     'ZooKeeper: connect': async () => 0,
@@ -38,7 +44,7 @@ export const BY_ZOOKEEPER: Readonly<Record<string, (talk: Talk, name: string) =>
     'ZooKeeper: change together': async (talk, name) => {
       const changes = transaction(create(`/config/${name}-both`), set('/config/limits', '5'));
       const { body } = await talk.do(...changes);
-      // Of the first of them: its type, and whether it is the end.
+      // Skip the first result's type and done flag, then return its error code.
       body.int();
       body.flag();
       return body.int();

@@ -4,7 +4,7 @@ import { exists, Talk } from './talk.js';
 /** The connect response for a session that has expired. */
 export const ENDED = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };
 
-/** The result code of `exists` after a `sync`, in a new session. */
+/** Returns the result code of `exists` after a `sync`, in a new session. */
 export async function reaches(address: string, path: string): Promise<number> {
   const other = await Talk.begin(address);
   await other.do(9, (writer) => writer.text(path));

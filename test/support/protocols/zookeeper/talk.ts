@@ -1,6 +1,6 @@
 /**
- * A client of ZooKeeper that says only what it is told to, over a real socket: nothing is repeated, kept alive
- * or connected again by itself. Frames that come are taken one by one, in their order.
+ * Minimal ZooKeeper wire protocol client on a real socket. It sends only what the test asks for: no
+ * retries, pings or reconnects. Received frames are read one at a time, in order.
  */
 import { connect, type Socket } from 'node:net';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
@@ -15,7 +15,7 @@ export interface Greeting {
   readonly password?: Uint8Array;
   readonly timeoutMs?: number;
   readonly lastZxid?: number;
-  /** undefined: the field is not sent. */
+  /** If undefined, the field is omitted from the connect request. */
   readonly isReadOnly?: boolean | undefined;
 }
 
@@ -26,12 +26,12 @@ export interface Welcome {
   readonly isReadOnly: boolean | undefined;
 }
 
-/** A reply or, with xid -1, an event. */
+/** A reply or, if `xid` is -1, a watch event. */
 export interface Heard {
   readonly xid: number;
   readonly zxid: number;
   readonly code: number;
-  /** Behind the header. */
+  /** Reader for the bytes after the reply header. */
   readonly body: JuteReader;
 }
 
@@ -52,14 +52,14 @@ function socketTo(address: string): Socket {
 export class Talk {
   readonly #socket: Socket;
   #bytes = Buffer.alloc(0);
-  /** Behind those. */
+  /** Received chunks that follow `#bytes` and have not been concatenated yet. */
   #chunks: Buffer[] = [];
   #isOver = false;
   #wake: () => void = () => {};
   #xid = 0;
   welcome!: Welcome;
 
-  /** Only connected, or about to be: nothing is said yet. */
+  /** Opens the TCP connection, or wraps an existing socket, without sending the connect request. */
   constructor(to: string | Socket) {
     this.#socket = typeof to === 'string' ? socketTo(to) : to;
     this.#socket.on('data', (bytes) => {
@@ -73,7 +73,7 @@ export class Talk {
     });
   }
 
-  /** Throws when the connection ends without an answer. */
+  /** Connects and performs the handshake. Throws if the connection closes without a response. */
   static async begin(address: string, greeting: Greeting = {}): Promise<Talk> {
     const talk = new Talk(address);
     await talk.greet(greeting);
@@ -116,7 +116,7 @@ export class Talk {
     this.raw(writer.take());
   }
 
-  /** Several requests in one write, each an opcode and its record; their answers come by `hear`. */
+  /** Sends several requests in one write. Read their replies with `readReply`. */
   ask(...requests: readonly Request[]): void {
     const numbered = requests.map(([opcode, write, xid = ++this.#xid]) => (writer: Asking) => {
       writer.int(xid);
@@ -126,7 +126,7 @@ export class Talk {
     this.send(...numbered);
   }
 
-  /** One request and its answer; events that come before it are an error. */
+  /** Sends one request and returns the next frame. No watch event may arrive before the reply. */
   async do(...request: Request): Promise<Heard> {
     this.ask(request);
     return this.hear();
@@ -146,7 +146,7 @@ export class Talk {
     return { xid: frame.int(), zxid: frame.long(), code: frame.int(), body: frame };
   }
 
-  /** The next frame, which must be one. */
+  /** Reads the next frame, which must be a watch event, and describes it. */
   async event(): Promise<string> {
     return this.nameEvent(await this.hear());
   }
@@ -159,7 +159,7 @@ export class Talk {
     return `${name} ${body.text()}`;
   }
 
-  /** undefined: the connection ended. */
+  /** Reads the next frame. Returns undefined if the connection has closed. */
   async frame(): Promise<JuteReader | undefined> {
     await this.#until(() => this.#has(4) || this.#isOver);
     const end = this.#has(4) ? 4 + this.#bytes.readInt32BE() : Number.POSITIVE_INFINITY;
@@ -170,13 +170,13 @@ export class Talk {
     return new JuteReader(frame);
   }
 
-  /** So many bytes are read, whatever they say. */
+  /** Reads and discards `count` bytes. */
   async skip(count: number): Promise<void> {
     await this.#until(() => this.#has(count) || this.#isOver);
     this.#bytes = this.#bytes.subarray(count);
   }
 
-  /** What comes as text until the connection ends. */
+  /** Waits for the connection to close, and returns the remaining bytes as text. */
   async rest(): Promise<string> {
     await this.ended();
     return Buffer.concat([this.#bytes, ...this.#chunks]).toString();
@@ -198,7 +198,7 @@ export class Talk {
     this.#socket.destroy();
   }
 
-  /** In one piece, which is made only when they are there. */
+  /** Returns whether `count` bytes have arrived. Chunks are concatenated only once they have. */
   #has(count: number): boolean {
     const waiting = this.#chunks.reduce((sum, { length }) => sum + length, this.#bytes.length);
     if (waiting < count) return false;
@@ -258,7 +258,7 @@ export const set = (path: string, data: string, version = -1): Request => [
   },
 ];
 
-/** Of a transaction. */
+/** Builds a version check for use in a transaction. */
 export const check = (path: string, version: number): Request => [
   op.CHECK,
   (writer) => {
@@ -319,7 +319,7 @@ export const auth = (scheme: string, credential: string): Request => [
 export const PING: Request = [op.PING, undefined, -2];
 export const CLOSE: Request = [op.CLOSE_SESSION];
 
-/** Of changes. */
+/** Builds a multi request from write requests. */
 export const transaction = (...requests: readonly Request[]): Request => [
   op.MULTI,
   (writer) => {

@@ -1,16 +1,17 @@
 /**
- * The members as tables: each state and each input has a number, and what an input makes of a state is computed
- * by the real core once and looked up from then on. A world has millions of states, but its members have
- * thousands: this is what makes the search quick. A message is the input that delivers it.
+ * Memoized state machine of the members for the model checker. Each member state and input gets an
+ * ID, and each transition is computed once by the real Raft core and then looked up. The search is
+ * fast because a model has millions of global states but only thousands of member states. A message
+ * is represented by the input that delivers it.
  */
 import { Effects, type Input, type Served, type WorldMember } from './member.js';
 import { nameOf } from './opened.js';
 import { type View, viewOf } from './view.js';
 
 export interface Transition {
-  /** The state that follows. */
+  /** ID of the resulting member state. */
   readonly next: number;
-  /** Messages that leave, as the inputs that they are to others. */
+  /** The messages sent, as IDs of the inputs that deliver them. */
   readonly sent: readonly number[];
   readonly reads: readonly Served[];
   readonly problems: readonly string[];
@@ -54,7 +55,7 @@ export class Automaton {
     return this.#inputs[id]!;
   }
 
-  /** `undefined` when the input cannot happen in this state. */
+  /** Returns the transition, or undefined if the input is not enabled in this state. */
   step(state: number, input: number): Transition | undefined {
     const memo = this.#memo[state]!;
     if (!memo.has(input)) memo.set(input, this.#compute(state, this.input(input)));
@@ -71,7 +72,10 @@ export class Automaton {
   }
 }
 
-/** A core that stops itself has broken a promise, and stays what it was. */
+/**
+ * Applies an input. If the Raft core throws, that is recorded as a violation and the state is
+ * unchanged.
+ */
 function after(member: WorldMember, input: Input, effects: Effects): WorldMember | undefined {
   try {
     return member.after(input, effects);

@@ -1,6 +1,7 @@
 /**
- * What must hold between the members and the past in every state: I2, I3, that no crash and no election can lose
- * what is committed (I7), and that no read misses it. I1 and I4 are told by the past, I5 and I6 by the member.
+ * Invariants over all members and the global history that must hold in every state: I2, I3, that no
+ * crash or election can lose a committed entry (I7), and that no read misses one. I1 and I4 are
+ * checked in `past.ts`, and I5 and I6 in `member.ts`.
  */
 import { quorumSize } from '../../../../src/model/membership.js';
 import type { Served } from './member.js';
@@ -14,13 +15,13 @@ export function judgeReads(past: Past, reads: readonly Served[], problems: strin
   }
 }
 
-/** `founders`: who votes at first, one letter each. */
+/** The views of all members. `founders` lists the initial voters, one letter each. */
 export interface Members {
   readonly views: readonly View[];
   readonly founders: string;
 }
 
-/** I2, I3, and that no crash and no election can lose what is committed. */
+/** Checks I2, I3, and that no crash or election can lose a committed entry. */
 export function judge(past: Past, { views, founders }: Members, problems: string[]): void {
   for (const [i, a] of views.entries()) {
     for (const b of views.slice(i + 1)) judgeMatching(a, b, problems);
@@ -32,7 +33,10 @@ export function judge(past: Past, { views, founders }: Members, problems: string
   judgeDurability(past, { views, founders }, problems);
 }
 
-/** I2: from the last entry of the same index and term down, all are the same. */
+/**
+ * I2 (log matching): if two logs have an entry with the same index and term, all earlier entries
+ * are identical.
+ */
 function judgeMatching(a: View, b: View, problems: string[]): void {
   let at = Math.min(a.log.length, b.log.length) - 1;
   while (at >= 0 && termOf(a.log[at]) !== termOf(b.log[at])) at--;
@@ -43,7 +47,7 @@ function judgeMatching(a: View, b: View, problems: string[]): void {
   }
 }
 
-/** I3: the leader of the highest term that was ever led holds all that was ever committed. */
+/** I3 (leader completeness): the leader of the highest term so far has every committed entry. */
 function judgeLeader({ committed, leaders }: Past, view: View, problems: string[]): void {
   if (view.role !== 'leader' || view.term !== leaders.length - 1) return;
   if (committed.some((entry, i) => view.log[i] !== entry)) {
@@ -51,7 +55,10 @@ function judgeLeader({ committed, leaders }: Past, view: View, problems: string[
   }
 }
 
-/** Its voters are those of its own log (R12), and a leader changes them when its term has committed something (R7). */
+/**
+ * Checks that a member's voters match its own log (R12), and that a leader changes them only after
+ * committing an entry in its term (R7).
+ */
 function judgeVoters(
   { committed }: Past,
   { view, founders }: { readonly view: View; readonly founders: string },
@@ -67,8 +74,9 @@ function judgeVoters(
 }
 
 /**
- * What is committed is on the disks of a quorum of those that vote by it, and whoever lacks it finds no quorum of those
- * that vote by its own log, whose logs are no longer than its own: it could never be elected, whoever crashes.
+ * Checks that committed entries are on the disks of a quorum, and that a member without them cannot
+ * win an election: by its own configuration, no quorum has logs that are no more up to date than
+ * its own, whichever members crash.
  */
 function judgeDurability(
   { committed }: Past,

@@ -1,7 +1,7 @@
 /**
- * One member as an automaton: its core, its disk and the writes under way, and what each input makes of them.
- * An input never changes the state it is given to, but a copy. Its disk keeps what was synced, and a crash
- * keeps that alone. Rules that concern one member are judged here, at the moment they are broken.
+ * One member in the Raft model checker: its Raft core, its disk and its pending writes. Applying an
+ * input returns a modified copy and never mutates the state. Only synced data survives a crash.
+ * Invariants that concern a single member are checked here, at the moment they are violated.
  */
 
 import { asIndex, asTerm, type Index } from '../../../../src/model/ids.js';
@@ -16,12 +16,12 @@ import { identitiesOf } from './view.js';
 export interface WorldDisk {
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta;
-  /** What the snapshot holds: the identities of its entries. */
+  /** The content of the snapshot: the identities of the entries that it covers. */
   readonly state: readonly string[];
   readonly runs: readonly Run[];
 }
 
-/** A member's state, offered to whoever has to fetch it. */
+/** A member's snapshot, available to any member that needs to install one. */
 export interface StateOffer {
   readonly type: 'state';
   readonly from: RaftMessage['from'];
@@ -37,7 +37,10 @@ interface Writing {
   readonly sendAfterPersist: readonly RaftMessage[];
 }
 
-/** `leader`: while it leads. */
+/**
+ * Which disks complete writes as a separate step. `leader` applies only while a member is the
+ * leader.
+ */
 export type SlowDisks = 'all' | 'leader' | 'none';
 
 export interface MemberOptions extends Omit<RaftOptions, 'initial'> {
@@ -65,14 +68,14 @@ export interface Served {
   readonly index: number;
 }
 
-/** What an input has brought about. */
+/** The messages, served reads and invariant violations that result from one input. */
 export class Effects {
   readonly sent: Parcel[] = [];
   readonly reads: Served[] = [];
   readonly problems: string[] = [];
 }
 
-/** A sleeper may not sleep for ever: more ticks than any timeout has. */
+/** Upper bound for ticking until a timeout fires. It exceeds every configured timeout. */
 const TICKS_MAX = 10;
 
 export class WorldMember {
@@ -95,7 +98,7 @@ export class WorldMember {
     return nameOf([raft, disk, writing, installing, applied]);
   }
 
-  /** The next state; `undefined` when this input cannot happen here. */
+  /** Returns the next state, or undefined if the input is not enabled in this state. */
   after(input: Input, effects: Effects): WorldMember | undefined {
     const next = this.#twin();
     if (!next.#take(input, effects)) return undefined;
@@ -105,7 +108,10 @@ export class WorldMember {
     return next;
   }
 
-  /** I5; a crash may forget what was not synced, and applies again what it had applied. */
+  /**
+   * I5: the term, commit index and applied index never decrease. Crashes are exempt, because they
+   * lose unsynced data and reapply entries.
+   */
   #judgeProgress({ raft, applied }: WorldMember, effects: Effects): void {
     const { term, commitIndex } = this.raft;
     if (term < raft.term) effects.problems.push(`I5: the term falls to ${term}`);
@@ -155,7 +161,10 @@ export class WorldMember {
     }
   }
 
-  /** The learner votes from now on, or the last voter is none any more. */
+  /**
+   * Proposes a membership change: promotes the learner if there is one, otherwise removes the last
+   * voter.
+   */
   #changeLast(): boolean {
     const { voters, learners, removed = [] } = this.raft.configuration;
     const next =
@@ -180,7 +189,10 @@ export class WorldMember {
     return false;
   }
 
-  /** Loyalty ends a tick before patience does. */
+  /**
+   * Ticks until the follower stops rejecting votes for its leader's sake, which is one tick before
+   * its own election timeout.
+   */
   #lapse(): boolean {
     const state = stateOf(this.raft);
     const { electionTicksMin } = this.options;
@@ -195,7 +207,7 @@ export class WorldMember {
     return true;
   }
 
-  /** The oldest write is synced. Answers that waited for it leave now. */
+  /** Syncs the oldest pending write and sends the messages that were waiting for it. */
   #persist(effects: Effects): boolean {
     const writing = this.writing.shift();
     if (writing === undefined) return false;
@@ -235,7 +247,7 @@ export class WorldMember {
     return true;
   }
 
-  /** Switches the base of the disk behind all earlier writes; the log there is gone. */
+  /** Installs a snapshot once no writes are pending, and discards the log on disk. */
   #install({ from, snapshot, state }: StateOffer): boolean {
     const order = this.installing;
     if (order?.from !== from || order.snapshot.index > snapshot.index) return false;
@@ -247,7 +259,7 @@ export class WorldMember {
     return true;
   }
 
-  /** Does what the core asks for until it asks for nothing. */
+  /** Performs the Raft core's pending work until there is none left. */
   #pump(effects: Effects): void {
     for (let ready = this.raft.takeReady(); ready; ready = this.raft.takeReady()) {
       const { token, write, sendAfterPersist } = ready;
@@ -268,7 +280,7 @@ export class WorldMember {
     this.raft.applied(lastOf(run));
   }
 
-  /** I6: whatever a message promises is on disk when it leaves. */
+  /** Sends a message and checks I6: everything that it acknowledges is already on disk. */
   #send(message: RaftMessage, effects: Effects): void {
     if (message.type === 'appendResponse' && message.accepted && !this.#isOnDisk(message.index)) {
       effects.problems.push(`acknowledges entry ${message.index}, which its disk does not hold`);
@@ -288,7 +300,7 @@ export class WorldMember {
   }
 }
 
-/** For whom the sender of this message has voted, as it says. */
+/** Returns the member that the sender of this message voted for, if the message implies a vote. */
 function voteIn(message: RaftMessage): string | undefined {
   if (message.type === 'voteRequest' && !message.pre) return message.from;
   if (message.type === 'voteResponse' && !message.pre && message.granted) return message.to;

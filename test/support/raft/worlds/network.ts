@@ -1,13 +1,13 @@
 /**
- * What was ever sent, as numbered sets. A message stays: it may be delivered in any order, any number of times,
- * or never. It is dropped only when no future of its receiver can take notice of it, crashes included: such a
- * state behaves as the one without it.
+ * The model checker's network: the set of all messages ever sent, interned by ID. A message may be
+ * delivered in any order, any number of times, or never. It is removed only when no future state of
+ * its receiver, even after a crash, can react to it, so that removing it does not change behavior.
  */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Automaton } from './automaton.js';
 import type { View } from './view.js';
 
-/** Keeps pairs of small numbers apart as one. */
+/** Multiplier that packs two small numbers into one map key. */
 const PAIR = 2 ** 26;
 const ATTITUDES_MAX = 256;
 
@@ -60,7 +60,7 @@ export class Network {
     return this.add([...set, message].sort((a, b) => a - b));
   }
 
-  /** Without what no one will take notice of. */
+  /** Returns the message set without the messages that no member can react to any more. */
   without(id: number, views: readonly View[]): number {
     let key = id;
     for (const view of views) key = key * ATTITUDES_MAX + this.#attitudeOf(view);
@@ -72,7 +72,10 @@ export class Network {
     return rest;
   }
 
-  /** All that decides what a member still takes notice of, as a number. */
+  /**
+   * Returns an ID for the part of a member's state that determines which messages it can still
+   * react to.
+   */
   #attitudeOf(view: View): number {
     const known = this.#attitudes.get(view);
     if (known !== undefined) return known;
@@ -95,7 +98,10 @@ export class Network {
   }
 }
 
-/** A term that is on disk is never left backwards, and nobody runs or leads twice in one term. */
+/**
+ * Returns whether the receiver will always ignore the message: a persisted term never decreases,
+ * and no member campaigns or leads twice in one term.
+ */
 function isDead(message: RaftMessage, { role, term, durableTerm }: View): boolean {
   if (message.term > durableTerm) return false;
   const isOld = message.term < durableTerm;
@@ -116,7 +122,10 @@ function isDead(message: RaftMessage, { role, term, durableTerm }: View): boolea
   }
 }
 
-/** All that can still come of it is that its sender hears of a later term. Left out: it counts as lost. */
+/**
+ * Returns whether the message can only still tell its sender about a later term. Such a message is
+ * treated as lost.
+ */
 function isGivenUp(message: RaftMessage, sender: View, receiver: View): boolean {
   if (message.term > receiver.durableTerm) return false;
   const isCurrent = sender.term === message.term;

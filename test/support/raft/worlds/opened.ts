@@ -1,7 +1,7 @@
 /**
- * Looks into a core whose private fields were opened (`test/tools/model-check.mjs` builds it so, by writing `_name` for
- * `#name` and nothing else): a copy that goes its own way, and a text that names everything it is made of.
- * Because both walk over all fields, no part of the state can be forgotten when the core grows.
+ * Clones and fingerprints a Raft core whose private fields are exposed
+ * (`test/tools/model-check.mjs` rewrites `#name` to `_name` and changes nothing else). Both
+ * operations walk all fields, so new state in the core is covered automatically.
  */
 
 import type { Run } from '../../../../src/model/raft-log.js';
@@ -9,13 +9,19 @@ import { describeRun } from '../../../../src/raft/describe.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { ConsensusState } from '../../../../src/raft/state.js';
 
-/** The same in every state of a world, and never written to. */
+/** Fields that are identical in every state of a model and are never modified. */
 const CONSTANT = new Set(['options', '_limits']);
 
-/** Tokens only have to be different from each other: their order is that of the writes. */
+/**
+ * Fields left out of fingerprints. Write tokens only need to be distinct, and their order follows
+ * from the writes.
+ */
 const NAMELESS = new Set([...CONSTANT, 'token', '_lastToken']);
 
-/** Messages that leave together: the network is a set, so neither order nor repetition matters. */
+/**
+ * Lists of messages that are sent together. The network is a set, so their order and duplicates do
+ * not matter.
+ */
 const WAITING = new Set(['held', 'sendAfterPersist']);
 
 export function stateOf(raft: Raft): ConsensusState {
@@ -24,7 +30,7 @@ export function stateOf(raft: Raft): ConsensusState {
   return state as ConsensusState;
 }
 
-/** Runs are shared: nobody writes to them. */
+/** Deep-copies a value. Log batches are shared, because they are immutable. */
 export function fork<T>(value: T): T {
   return copy(value) as T;
 }
@@ -40,7 +46,10 @@ function copy(value: unknown): unknown {
   return twin;
 }
 
-/** Equal texts mean equal behaviour from here on. */
+/**
+ * Returns a canonical string for a value. States with equal fingerprints behave identically from
+ * then on.
+ */
 export function nameOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
   if (isRun(value)) return nameOfRun(value);

@@ -1,23 +1,23 @@
 /**
- * What a world has promised so far: what was committed anywhere, who led which term, and what each read must see
- * at least. It only grows, and what contradicts it is told (I1, I4). Pasts are numbered, and what a member's state
- * adds to one is found out once.
+ * The model checker's history variables: the entries committed anywhere, the leader of each term,
+ * and the minimum index that each read must see. The history only grows, and contradictions are
+ * reported as violations (I1, I4). Histories are interned by ID, and each update is computed once.
  */
 import type { Input } from './member.js';
 import type { View } from './view.js';
 
 export interface Past {
-  /** Identities of all that any member has ever called committed. */
+  /** Identities of all entries that any member has ever considered committed. */
   readonly committed: readonly string[];
-  /** By term. */
+  /** The leader of each term, indexed by term. */
   readonly leaders: readonly (string | undefined)[];
-  /** By read: how much was committed when it was asked. */
+  /** The number of committed entries at the time of each read request, indexed by read ID. */
   readonly floors: readonly number[];
 }
 
 export const NO_PAST: Past = { committed: [], leaders: [], floors: [] };
 
-/** What one member's new state adds to the past: I1 and I4. */
+/** Extends the history with a member's new state, and checks I1 and I4. */
 function learn(past: Past, view: View, problems: string[]): Past {
   return noteLeader(noteCommitted(past, view, problems), view, problems);
 }
@@ -58,7 +58,7 @@ interface Learned {
   readonly problems: readonly string[];
 }
 
-/** Keeps a past and a member's state apart as one number. */
+/** Multiplier that packs a history ID and a member state ID into one map key. */
 const PAIR = 2 ** 26;
 
 export class Pasts {
@@ -83,7 +83,10 @@ export class Pasts {
     return this.add(noteRead(this.get(id), input.number));
   }
 
-  /** `member` is the number of the state that `view` shows. */
+  /**
+   * Returns the history after a member has reached a state. `member` is the ID of the state that
+   * `view` describes.
+   */
   learned(id: number, { member, view }: { readonly member: number; readonly view: View }): Learned {
     const key = id * PAIR + member;
     let learned = this.#learned.get(key);

@@ -1,4 +1,7 @@
-/** The worlds that are searched, and how far: what `node test/tools/model-check.mjs` publishes, the small ones in tests as well. */
+/**
+ * The model configurations and their search bounds. `node test/tools/model-check.mjs` checks all of
+ * them, and the tests check the small ones.
+ */
 import { type Bounds, NO_BUDGET } from './world.js';
 
 const ONE_TERM: Omit<Bounds, 'name'> = {

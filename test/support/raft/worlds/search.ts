@@ -1,6 +1,7 @@
 /**
- * Breadth first through a world: every state once, the nearest first, so that the first violation is one that
- * takes the fewest steps. Ends at the first violation, or when there is nothing new.
+ * Model checker: explores a Raft model breadth first, visiting each state once, so that the first
+ * invariant violation found has the shortest trace. It stops at the first violation or when no new
+ * states remain.
  */
 import { describeMessage } from '../../../../src/raft/describe.js';
 import type { Input } from './member.js';
@@ -14,16 +15,16 @@ export interface Findings {
   readonly depth: number;
   readonly memberStates: number;
   readonly networks: number;
-  /** Nothing is left within the bounds. */
+  /** Whether every state within the bounds was explored. */
   readonly isComplete: boolean;
   readonly problems: readonly string[];
-  /** The shortest way to the problem, a line a step. */
+  /** The shortest sequence of steps that leads to the violation, one line per step. */
   readonly trace: readonly string[];
 }
 
 export interface SearchLimits {
   readonly statesMax: number;
-  /** Called now and then. */
+  /** Called periodically to report progress. */
   progress(states: number, depth: number): void;
 }
 

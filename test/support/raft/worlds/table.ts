@@ -1,6 +1,7 @@
 /**
- * All states met so far, as rows of numbers in one growing array, found by a hash of the row and compared in
- * full: nothing is ever mistaken for something else. A row also knows how it was reached first.
+ * The set of visited states: an open-addressing hash table of fixed-width rows of numbers. Rows are
+ * compared in full, so a hash collision never merges two states. Each row also records how it was
+ * first reached.
  */
 
 const EMPTY = 0xffffffff;
@@ -27,12 +28,12 @@ export class Table {
     return this.#rows.subarray(at * this.#width, (at + 1) * this.#width);
   }
 
-  /** The row before, and what happened in between. */
+  /** Returns the parent state of a row and the action that led from it. */
   origin(at: number): readonly [parent: number, action: number] {
     return [this.#from[2 * at]!, this.#from[2 * at + 1]!];
   }
 
-  /** True when the row is new. */
+  /** Adds a row unless it is already present. Returns true if it is new. */
   add(row: readonly number[], origin: readonly [parent: number, action: number]): boolean {
     const slot = this.#slotOf(row);
     if (this.#slots[slot] !== EMPTY) return false;

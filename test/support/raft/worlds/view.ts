@@ -1,6 +1,6 @@
 /**
- * What the invariants look at in one member's state, drawn once per state: its logs in memory and on disk as
- * lists of identities from index 1 on, and what it says is committed.
+ * The part of one member's state that the invariants check, computed once per state: its in-memory
+ * and durable logs, as lists of entry identifiers from index 1, and its commit index.
  */
 import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
 import type { MemberId } from '../../../../src/model/ids.js';
@@ -16,16 +16,19 @@ export interface View {
   readonly term: number;
   readonly durableTerm: number;
   readonly commitIndex: number;
-  /** Up to here it counts its log as on its disk. */
+  /** The highest index that the member considers durable. */
   readonly durableIndex: number;
   readonly log: readonly string[];
   readonly durable: readonly string[];
   readonly applied: readonly string[];
-  /** Who votes, as it takes it, and who was removed. */
+  /** The voters and removed members in the member's current configuration. */
   readonly voters: string;
 }
 
-/** An entry by all that tells it apart; a configuration by who votes. */
+/**
+ * Returns a string that identifies each entry: its term, kind and content, or its voters for a
+ * configuration entry.
+ */
 export function identitiesOf(runs: readonly Run[]): string[] {
   return runs.flatMap((run) =>
     run.kind === 'configuration'
@@ -34,12 +37,15 @@ export function identitiesOf(runs: readonly Run[]): string[] {
   );
 }
 
-/** One letter each: those that vote, and behind a minus those that were removed. */
+/**
+ * Formats a configuration with one letter per voter, followed by each removed member with a minus
+ * sign.
+ */
 function votersOf({ voters, removed = [] }: Configuration): string {
   return `${voters.map(({ id }) => id).join('')}${removed.map((id) => `-${id}`).join('')}`;
 }
 
-/** Who votes where the log ends so, and who was removed. */
+/** Returns the voters and removed members according to the last configuration entry in `log`. */
 export function votersBy(log: readonly string[], founders: string): string {
   const last = log.findLast((identity) => identity.includes(':configuration:'));
   return last === undefined ? founders : last.slice(last.lastIndexOf(':') + 1);

@@ -1,7 +1,8 @@
 /**
- * Three members and what may happen to them, within bounds: which actions a state allows, what follows from
- * each, and whether that breaks an invariant. A state is a row of numbers: the members', the network's, the
- * past's and what is left of the bounds.
+ * The Raft model for the model checker: three members and the events that may happen to them,
+ * within bounds. It defines which actions a state allows, their successor states, and whether those
+ * violate an invariant. A state is a row of numbers: one per member, then the network, the history
+ * and the remaining budget.
  */
 
 import type { Random } from '../../../../src/lib/environment.js';
@@ -14,14 +15,17 @@ import { Network } from './network.js';
 import { NO_PAST, Pasts } from './past.js';
 import type { View } from './view.js';
 
-/** How often each may happen in one behaviour; seven at most. Syncs and deliveries have no bound. */
+/**
+ * How often each action may occur in one execution, at most seven times. Disk syncs and message
+ * deliveries are unbounded.
+ */
 export interface Budget {
   readonly campaign: number;
   readonly lapse: number;
   readonly beat: number;
   readonly crash: number;
   readonly propose: number;
-  /** Of who the members are: see `joins`. */
+  /** Number of membership changes. See `joins`. */
   readonly change: number;
   readonly read: number;
   readonly 'lose the leader': number;
@@ -30,15 +34,21 @@ export interface Budget {
 
 export interface Bounds extends Budget {
   readonly name: string;
-  /** Nobody campaigns past this term. */
+  /** No member campaigns beyond this term. */
   readonly terms: number;
-  /** Who may run out of patience. */
+  /** The members whose election timeout may fire, one letter each. */
   readonly campaigners: string;
-  /** Whose writes are synced as a step of its own, while anything may happen; all others' at once. */
+  /**
+   * The members whose disk syncs are separate steps that interleave with other actions. All others
+   * sync immediately.
+   */
   readonly slowDisks: SlowDisks;
-  /** Steps of a behaviour; without it, all of them. */
+  /** Maximum number of steps in an execution. Unlimited if omitted. */
   readonly depth?: number;
-  /** The last member learns at first, and a change lets it vote; otherwise a change removes the last voter. */
+  /**
+   * If true, the last member starts as a learner and a membership change promotes it. Otherwise a
+   * change removes the last voter.
+   */
   readonly joins?: boolean;
 }
 
@@ -93,11 +103,14 @@ const NETWORK = NAMES.length;
 const PAST = NETWORK + 1;
 const BUDGET = PAST + 1;
 
-/** Patience is the longest, the delay of a fast campaign the shortest. */
+/**
+ * Deterministic randomness: always the longest election timeout and the shortest fast-campaign
+ * delay.
+ */
 const RANDOM: Random = { below: (bound) => (bound === 2 ? 1 : 0) };
 const TICKS = { heartbeatTicks: 1, electionTicksMin: 2, electionTicksMax: 3 };
 
-/** One entry a message, so that a follower can stop between any two. */
+/** One entry per message, so that a follower can stop between any two entries. */
 const LIMITS = { ...RAFT_LIMITS_DEFAULT, appendBytesMax: 1 };
 
 export class World {
@@ -131,7 +144,7 @@ export class World {
     return [...members, this.network.add([]), this.#pasts.add(NO_PAST), left];
   }
 
-  /** Everything that may happen next and changes anything. */
+  /** Returns every possible next step that has an effect. */
   steps(row: ArrayLike<number>): Step[] {
     const steps: Step[] = [];
     for (let member = 0; member < NAMES.length; member++) {

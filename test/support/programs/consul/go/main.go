@@ -1,5 +1,6 @@
-// What a program does with HashiCorp's own client: `follow ADDRESS SERVICE` prints the ports of all who may be called, at each change;
-// `serve ADDRESS SERVICE ID PORT` registers one with a check of 3 s until it is ended.
+// Test client for HashiCorp's own Consul library. `follow ADDRESS SERVICE` prints the ports of all
+// passing instances on every change. `serve ADDRESS SERVICE ID PORT` registers an instance with a 3
+// s TTL check until it receives SIGTERM.
 package main
 
 import (

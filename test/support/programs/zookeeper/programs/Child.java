@@ -4,11 +4,14 @@ import java.net.ServerSocket;
 import java.util.ArrayList;
 import java.util.List;
 
-/** A process of its own for a main class, which is gone at once when the process that started it is. */
+/** Runs a main class in a child JVM that exits immediately when its parent process does. */
 final class Child {
   private static final List<String> INHERITED = List.of("java.class.path", "user.home");
 
-  /** Its output is left to nobody: what it does is seen from outside. */
+  /**
+   * Starts the child process. Its output is discarded, because the test observes it from the
+   * outside.
+   */
   static Process start(String main, String... args) throws IOException {
     List<String> command = new ArrayList<>(List.of("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"));
     for (String name : INHERITED) command.add("-D" + name + "=" + System.getProperty(name));
@@ -29,7 +32,7 @@ final class Child {
     try {
       while (System.in.read() >= 0) { }
     } catch (IOException closed) {
-      // As at the end.
+      // Treat a read error like the end of the input: the parent is gone.
     }
     Runtime.getRuntime().halt(0);
   }

@@ -18,12 +18,16 @@ import org.apache.zookeeper.server.ServerCnxnFactory;
 import org.apache.zookeeper.server.ZooKeeperServer;
 
 /**
- * In the place of the sockets of a ZooKeeper server that a test starts: whoever connects talks to the member at "door"
- * (HOST:PORT) instead, for as long as the server of the test would run. A server with a new folder is an empty one.
+ * A ServerCnxnFactory for ZooKeeper's own test suite that proxies every connection to a Rollcall
+ * member, at the HOST:PORT in the system property "door". It proxies for as long as the test's
+ * server would run. A server with a new data directory starts with an empty tree.
  */
 public class Door extends ServerCnxnFactory {
     private static final int SESSION_MS = 30_000;
-    /** Users of the tests, who leave nodes that nobody else may read. */
+    /**
+     * The digest users of ZooKeeper's tests. Cleanup needs them, because they leave nodes that only
+     * they may read.
+     */
     private static final String[] USERS = {"ben:passwd", "pat:test", "user:test"};
     private static Path lastFolder;
     private final Set<Socket> sockets = ConcurrentHashMap.newKeySet();
@@ -57,7 +61,7 @@ public class Door extends ServerCnxnFactory {
 
     private static void remove(ZooKeeper client, String path) throws InterruptedException, KeeperException {
         try {
-            // Whoever may not read it may remove it.
+            // Try a plain delete first, which needs no READ permission on the node.
             client.delete(path, -1);
         } catch (KeeperException.NotEmptyException error) {
             ZKUtil.deleteRecursive(client, path);
@@ -95,7 +99,8 @@ public class Door extends ServerCnxnFactory {
         for (int count = input.read(bytes); count >= 0; count = input.read(bytes)) {
             to.getOutputStream().write(bytes, 0, count);
         }
-        // Who asks with a word says that this was all before it reads the answer.
+        // Forward the half-close. A client that sends a four-letter command closes its output
+        // before it reads the response.
         to.shutdownOutput();
         sockets.remove(from);
     }
@@ -104,13 +109,13 @@ public class Door extends ServerCnxnFactory {
         void act() throws IOException;
     }
 
-    /** Until its socket is closed. */
+    /** Runs the task in a daemon thread until its socket is closed. */
     private static void run(Work work) {
         Thread thread = new Thread(() -> {
             try {
                 work.act();
             } catch (IOException closed) {
-                // That is how it ends.
+                // Closing the socket is the normal way to stop the thread.
             }
         });
         thread.setDaemon(true);

@@ -1,4 +1,6 @@
-/** What real clients and a real ZooKeeper said to each other, kept in `said/`. */
+/**
+ * Reads captured traffic between real clients and a real ZooKeeper server, stored in `captures/`.
+ */
 import { readFileSync } from 'node:fs';
 
 export const CLIENTS = ['java', 'kazoo', 'c'] as const;
@@ -7,11 +9,17 @@ export interface Said {
   readonly connection: string;
   readonly by: 'client' | 'server';
   readonly frame: Buffer;
-  /** The first frame of its side has a form of its own. */
+  /**
+   * True for the first frame in each direction, which is the connect request or response and has
+   * its own format.
+   */
   readonly isConnect: boolean;
 }
 
-/** Found from the folder of the project: compiled code lies elsewhere. */
+/**
+ * Reads one client's capture. The path is relative to the project root, because compiled code is in
+ * another directory.
+ */
 export function readSaid(client: string): Said[] {
   const path = `test/unit/protocols/zookeeper/jute/captures/${client}.txt`;
   const lines = readFileSync(path, 'utf8').split('\n').slice(1, -1);

@@ -12,7 +12,10 @@ import org.apache.dubbo.config.ServiceConfig;
 import org.apache.dubbo.config.bootstrap.DubboBootstrap;
 import org.apache.dubbo.rpc.RpcException;
 
-/** Dubbo with the members as its registry: servers join, are killed, come back and leave, and a caller follows. */
+/**
+ * Runs Dubbo with Rollcall as its ZooKeeper registry. Providers join, are killed, restart and
+ * leave, and a consumer must track them.
+ */
 final class Registry {
   public interface Greeter {
     String greet();
@@ -34,7 +37,8 @@ final class Registry {
     String[] addresses = members.split(",", 2);
     RegistryConfig registry = new RegistryConfig("zookeeper://" + addresses[0] + "?backup=" + addresses[1]);
     registry.setUseAsConfigCenter(false);
-    // Of a dead server callers hear after this time; by default a minute.
+    // The session timeout, after which consumers learn of a dead provider. The default is one
+    // minute.
     registry.setSession(4_000);
     return DubboBootstrap.getInstance().application(application).registry(registry);
   }
@@ -73,7 +77,7 @@ final class Registry {
     return Child.start("Registry$Server", members, "" + port);
   }
 
-  /** These answer and are registered, and no others. */
+  /** Waits until exactly the providers on these ports respond and are registered. */
   private void untilServe(int... ports) throws Exception {
     Set<String> wanted = new TreeSet<>();
     for (int port : ports) wanted.add("" + port);
@@ -86,7 +90,7 @@ final class Registry {
       try {
         ports.add(greeter.greet());
       } catch (RpcException nobody) {
-        // Then it is not among them.
+        // A provider that does not respond is left out of the set.
       }
     }
     return ports;

@@ -15,7 +15,7 @@ import org.apache.helix.participant.statemachine.StateModelInfo;
 import org.apache.helix.participant.statemachine.Transition;
 import org.apache.helix.tools.ClusterSetup;
 
-/** A controller of Helix, which shares out shards among those servers that live. */
+/** Runs an Apache Helix controller, which distributes shards among the live servers. */
 final class Shards {
   private static final String CLUSTER = "cluster";
   private static final String RESOURCE = "shards";
@@ -58,7 +58,7 @@ final class Shards {
     return Child.start("Shards$Server", zookeeper, name);
   }
 
-  /** All shards have a leader, and these are they. */
+  /** Waits until every shard has a leader and the leaders are exactly these servers. */
   private void untilLead(String... names) throws Exception {
     Steps.until(String.join(" and ", names), () -> Set.of(names).equals(leaders()));
   }
@@ -78,7 +78,8 @@ final class Shards {
 
   static final class Server {
     public static void main(String[] args) throws Exception {
-      // Of a dead server the controller hears after this time; by default 30 s.
+      // The session timeout, after which the controller learns of a dead server. The default is 30
+      // s.
       System.setProperty("zk.session.timeout", "4000");
       HelixManager manager = HelixManagerFactory.getZKHelixManager(CLUSTER, args[1], InstanceType.PARTICIPANT, args[0]);
       manager.getStateMachineEngine().registerStateModelFactory(MODEL, new StateModelFactory<Shard>() {
@@ -92,7 +93,7 @@ final class Shards {
     }
   }
 
-  /** It has nothing to do but to be led. */
+  /** A no-op Helix state model that accepts every transition. */
   @StateModelInfo(initialState = "OFFLINE", states = {"LEADER", "STANDBY"})
   public static final class Shard extends StateModel {
     @Transition(from = "*", to = "*")

@@ -16,7 +16,10 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Two brokers of Kafka, which find each other and their controller among the members at ZOOKEEPER. */
+/**
+ * Runs two Kafka brokers that use Rollcall as their ZooKeeper for broker discovery and controller
+ * election.
+ */
 final class Messages {
   private final Map<Integer, Process> brokers = new HashMap<>();
   private final List<String> addresses = new ArrayList<>();
@@ -56,7 +59,7 @@ final class Messages {
         "listeners=PLAINTEXT://" + address,
         "log.dirs=" + folder.resolve("logs"),
         "zookeeper.connect=" + zookeeper,
-        // Of a dead broker the others hear after this time; by default 18 s.
+        // The session timeout, after which other brokers learn of a dead one. The default is 18 s.
         "zookeeper.session.timeout.ms=6000"));
     brokers.put(id, Child.start("kafka.Kafka", file.toString()));
   }

@@ -4,7 +4,10 @@ import java.util.Collections;
 import java.util.Set;
 import javax.management.ObjectName;
 
-/** Before the one of the tests on the class path: a member of Rollcall has no beans to look at. */
+/**
+ * A stub that shadows the JMXEnv of ZooKeeper's tests on the class path, because a Rollcall member
+ * has no JMX beans.
+ */
 public class JMXEnv {
     public static void setUp() { }
 
