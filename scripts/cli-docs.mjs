@@ -12,12 +12,12 @@ export const CLI_DOCS = join('docs', 'reference', 'cli.md');
 
 const HEAD = `# The command line
 
-Every command has \`--help\` with examples. \`node scripts/cli-docs.mjs --write\` makes this page from it.
+Every command has \`--help\` with examples. \`node scripts/cli-docs.mjs --write\` generates this page from the help texts.
 
-**Which cluster.** A command asks the members in \`--endpoints\` or \`ROLLCALL_ENDPOINTS\`. Without either it asks a local cluster that was started in this
-folder or in one above it, and without such a cluster 127.0.0.1:8655.
+**Which cluster.** A command connects to the members in \`--endpoints\` or \`ROLLCALL_ENDPOINTS\`. Without either, it uses a local cluster that was started in this
+directory or a parent directory, and otherwise 127.0.0.1:8655.
 
-**Lists.** \`rollcall members\` is the same as \`rollcall members list\`. So it is with every command that has a \`list\`.
+**Lists.** \`rollcall members\` is the same as \`rollcall members list\`. The same applies to every command that has a \`list\`.
 
 **Output.** Results go to stdout, everything else to stderr. \`-o json\` prints a list as one array, and events as one object on each line. \`-o yaml\` prints a list as
 one sequence, and each event as one document. Later versions may add fields, and never rename one. In a terminal the output has colours, unless \`NO_COLOR\` is set.
@@ -26,14 +26,14 @@ one sequence, and each event as one document. Later versions may add fields, and
 
 | Exit code | Meaning |
 |---|---|
-| 0 | done |
-| 1 | it failed; the message says why, and what to do |
-| 2 | the command line is wrong |
-| 3 | there is no quorum, or no member answers |
-| 4 | only \`serve\`: the data directory belongs to a member that was removed or replaced, or to another member or cluster. Do not start it again |
-| 124 | it took too long |
+| 0 | success |
+| 1 | the command failed; the message gives the cause and a hint |
+| 2 | invalid usage |
+| 3 | the cluster has no quorum, or no member responds |
+| 4 | only \`serve\`: the data directory belongs to a member that was removed or replaced, or to another member or cluster. Do not restart the member |
+| 124 | timed out |
 
-\`register\` and \`lock\` end with the exit code of the command that they run.
+\`register\` and \`lock\` exit with the exit code of the command that they run.
 `;
 
 /** Renders the complete CLI reference as Markdown. */

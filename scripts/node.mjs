@@ -67,7 +67,7 @@ function versionOf(node) {
   const { stdout, error } = spawnSync(node, ['--version'], { encoding: 'utf8' });
   const [, version] = /^v(\S+)$/m.exec(stdout ?? '') ?? [];
   if (version === undefined)
-    throw new Error(`${node} is no Node.js${error ? `: ${error.message}` : ''}`);
+    throw new Error(`${node} is not a Node.js executable${error ? `: ${error.message}` : ''}`);
   return version;
 }
 
@@ -87,7 +87,7 @@ function install(folder, version) {
   rmSync(folder, { recursive: true, force: true });
   if (error?.code === 'ENOENT')
     throw new Error(
-      `Node.js ${version} is taken from conda-forge by micromamba, which is not there: install that, or name a program with --node /path/to/node`,
+      `cannot install Node.js ${version} from conda-forge: micromamba was not found. Install micromamba, or pass an executable with --node /path/to/node`,
     );
   throw new Error(
     `micromamba could not install nodejs=${version} from conda-forge:\n${stderr ?? error}`,

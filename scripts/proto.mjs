@@ -63,7 +63,7 @@ function tagsText(all) {
   const messages = all.filter((object) => object instanceof protobuf.Type);
   const tags = messages.flatMap((type) => type.fieldsArray.map((field) => [tagName(field), field]));
   const names = new Set(tags.map(([name]) => name));
-  if (names.size < tags.length) throw new Error('two fields have the same name for their tag');
+  if (names.size < tags.length) throw new Error('two protobuf fields map to the same tag constant name');
   return [
     '/** Generated from proto/rollcall/v1 by scripts/proto.mjs: do not edit. MESSAGE_FIELD: (number << 3) | wire type. */',
     ...tags
@@ -100,7 +100,7 @@ function protosText() {
     return `  '${name}': \`\n${source}\`,`;
   });
   return `${[
-    '/** Generated from proto/ by scripts/proto.mjs: do not edit. Without comments, under the names that imports use. */',
+    '/** Generated from proto/ by scripts/proto.mjs: do not edit. The .proto sources by import path, without comments. */',
     'export const PROTOS: Readonly<Record<string, string>> = {',
     ...entries,
     '};',
@@ -180,7 +180,7 @@ function messageText(type, use) {
   for (const oneof of type.oneofsArray) {
     const names = oneof.fieldsArray.map((field) => `'${field.name}'`);
     lines.push(
-      `  /** Which of its members is set. */\n  readonly ${oneof.name}?:${union(names, oneof.name)};`,
+      `  /** Name of the oneof field that is set. */\n  readonly ${oneof.name}?:${union(names, oneof.name)};`,
     );
   }
   if (lines.length === 0) return `${doc}export type ${type.name} = Readonly<Record<never, never>>;`;
@@ -245,12 +245,12 @@ function indexText(all) {
     '',
     ...exports,
     '',
-    '/** Every message by its name. */',
+    '/** Maps each message name to its type. */',
     'export interface Messages {',
     ...entries(protobuf.Type),
     '}',
     '',
-    '/** Every service by its name. */',
+    '/** Maps each service name to its type. */',
     'export interface Services {',
     ...entries(protobuf.Service),
     '}',
@@ -271,7 +271,7 @@ function stale(files) {
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const changed = stale(generate());
   if (process.argv.includes('--check')) {
-    for (const [name] of changed) console.error(`src/gen/${name} is not what the protos say`);
+    for (const [name] of changed) console.error(`src/gen/${name} is out of date: run node scripts/proto.mjs`);
     process.exitCode = changed.length > 0 ? 1 : 0;
   } else {
     for (const [name, text] of changed) writeFileSync(GEN + name, text);

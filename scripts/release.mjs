@@ -34,7 +34,7 @@ const { name, version, repository } = manifest;
 function prepare(folder) {
   const names = existsSync(folder) ? readdirSync(folder) : [];
   if (names.length > 0 && !names.includes(SUMS))
-    throw new Error(`${folder} has other files: name an empty folder with --out`);
+    throw new Error(`${folder} contains files that are not from a release: pass an empty directory with --out`);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
 }
@@ -78,21 +78,21 @@ async function release(folder) {
   for (const node of [process.execPath, ...(other === undefined ? [] : [resolve(other)])]) {
     const obstacle = notInOneFile(node);
     if (obstacle === undefined) await buildOneFile(folder, version, node);
-    else process.stdout.write(`without the one file that needs no Node.js: ${obstacle}\n`);
+    else process.stdout.write(`skipping the single executable: ${obstacle}\n`);
   }
   const missing = noImage();
   if (missing === undefined) await makeImage(folder, version);
-  else process.stdout.write(`without the image: ${missing}\n`);
+  else process.stdout.write(`skipping the container image: ${missing}\n`);
   writeFileSync(join(folder, 'NOTES.md'), notes());
   writeFileSync(join(folder, 'sbom.cdx.json'), contents());
   writeFileSync(join(folder, SUMS), sums(folder));
   for (const file of readdirSync(folder)) process.stdout.write(`${join(folder, file)}\n`);
   if (repository === undefined)
     process.stdout.write(
-      'package.json names no repository: what documents in the packages link to elsewhere is plain text\n',
+      'package.json has no repository field: links to files outside the packages become plain text\n',
     );
   const publish = packages.map((file) => `npm publish ${join(folder, file)}`).join(' && ');
-  process.stdout.write(`\nNothing is published yet. To do it:\n  ${publish}\n`);
+  process.stdout.write(`\nNothing has been published. To publish, run:\n  ${publish}\n`);
 }
 
 try {

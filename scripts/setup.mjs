@@ -20,7 +20,7 @@ function checkNode() {
     return major === Number(least) ? minor >= Number(leastMinor) : form === '>=' && major > least;
   });
   if (isSupported) return;
-  throw new Error(`Rollcall runs on Node.js ${engines.node}, not on ${process.versions.node}`);
+  throw new Error(`Rollcall requires Node.js ${engines.node}, but this is ${process.versions.node}`);
 }
 
 function install() {

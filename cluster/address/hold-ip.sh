@@ -60,7 +60,7 @@ is_free() {
   case $? in
     0) return 0 ;;
     1) return 1 ;;
-    *) fail "cannot ask who has $ip: arping of iputils is needed, the right to use it, and $interface must be up" ;;
+    *) fail "cannot check whether $ip is in use: this requires arping from iputils, permission to run it, and $interface to be up" ;;
   esac
 }
 
@@ -81,7 +81,7 @@ taken=0 ill=0
 while :; do
   if [ $# -gt 0 ] && ! timeout 1 "$@" >/dev/null 2>&1; then
     ill=$((ill + 1))
-    [ "$ill" -lt 3 ] || fail "the server behind $ip is not well: $*"
+    [ "$ill" -lt 3 ] || fail "the server behind $ip failed its health check: $*"
   else
     ill=0
   fi
@@ -94,7 +94,7 @@ while :; do
     arping -q -U -c 1 -I "$interface" "$ip" &
   else
     taken=$((taken + 1))
-    [ "$taken" -lt 10 ] || fail "another machine has $ip, and does not hold $ROLLCALL_LOCK: remove the address there"
+    [ "$taken" -lt 10 ] || fail "another machine uses $ip without holding $ROLLCALL_LOCK: remove the address from that machine"
   fi
   sleep 1 &
   wait $!

@@ -25,12 +25,12 @@ const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 
 /** Returns the reason why the image cannot be built on this machine, or undefined if it can. */
 export function noImage() {
-  if (process.getuid?.() !== 0) return 'that takes root';
+  if (process.getuid?.() !== 0) return 'building the image requires root';
   try {
     run('/bin/sh', ['-c', 'command -v debootstrap && command -v micromamba']);
     return undefined;
   } catch {
-    return 'that takes debootstrap and micromamba';
+    return 'building the image requires debootstrap and micromamba';
   }
 }
 

@@ -64,7 +64,7 @@ const filesModule = (names) => `
   const named = (path) => names.find((name) => path.endsWith('/' + name));
   export async function readFile(path, encoding) {
     const name = named(path);
-    if (name === undefined) throw new Error('there is no ' + path);
+    if (name === undefined) throw new Error('embedded file not found: ' + path);
     return encoding ? getAsset(name, encoding) : Buffer.from(getRawAsset(name));
   }
   export const readdir = async (path) =>
@@ -91,7 +91,7 @@ const TAKE = `
   const { Script } = require('node:vm');
   const [, program, compiled] = process.argv;
   const script = new Script(readFileSync(program, 'utf8'), { cachedData: readFileSync(compiled) });
-  if (script.cachedDataRejected) throw new Error('the engine refuses what it has compiled itself');`;
+  if (script.cachedDataRejected) throw new Error('V8 rejected the generated code cache');`;
 
 /**
  * Source of the loader for LevelDB's native addon. The OS can load an addon only from a file, so
@@ -146,7 +146,7 @@ function asFunction(code) {
 }
 
 function replaced(code, from, to) {
-  if (!code.includes(from)) throw new Error(`one file: nothing reads ${from} any more`);
+  if (!code.includes(from)) throw new Error(`single executable: the text to patch was not found: ${from}`);
   return code.replace(from, () => to);
 }
 
@@ -215,14 +215,14 @@ const run = (program, ...args) =>
  * if it can. A dynamically linked Node.js would need its shared libraries at run time.
  */
 export function notInOneFile(node = process.execPath) {
-  if (process.platform !== 'linux') return 'it is made on Linux';
+  if (process.platform !== 'linux') return 'the single executable can only be built on Linux';
   const variables = JSON.parse(run(node, '--print', 'JSON.stringify(process.config.variables)'));
   const parts = Object.entries(variables).filter(
     ([name, value]) => name.startsWith('node_shared') && (value === true || value === 'true'),
   );
   return parts.length === 0
     ? undefined
-    : `${node} needs libraries of its own: take Node.js as nodejs.org has it`;
+    : `${node} depends on shared libraries: use an official Node.js build from nodejs.org`;
 }
 
 /**
@@ -237,7 +237,7 @@ export async function buildOneFile(folder, version, node = process.execPath) {
     await bundle(ENTRY, program, names);
     await bundle(join(COMMAND, 'bench', THREAD), join(work, THREAD), names);
     const left = Object.keys(CHANGES).filter((end) => !met.has(end));
-    if (left.length > 0) throw new Error(`one file: no module is ${left.join(' or ')} any more`);
+    if (left.length > 0) throw new Error(`single executable: no module matches ${left.join(' or ')}`);
     const architecture = run(node, '--print', 'process.arch').trim();
     const prebuilds = join(MODULES, 'classic-level', 'prebuilds', `linux-${architecture}`);
     const file = architecture === 'arm64' ? 'classic-level.armv8.node' : 'classic-level.node';

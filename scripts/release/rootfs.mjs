@@ -64,7 +64,7 @@ function instructionsOf(dockerfile) {
 function begin(from, { folder, node }) {
   const [base, , name = 'last'] = from.split(' ');
   const [, suite] = /^(?:debian:|node:\d+-)(\w+)-slim$/.exec(base) ?? [];
-  if (suite === undefined) throw new Error(`no way to make the base image ${base}`);
+  if (suite === undefined) throw new Error(`unsupported base image: ${base}`);
   const root = join(folder, name);
   run('cp', ['--archive', debian(suite, folder), root]);
   addLibraries(join(root, 'usr/local/lib'), node);
@@ -114,7 +114,7 @@ function apply(name, rest, stages, { context }) {
     stage.checks = timesOf(rest);
   } else if (name === 'EXPOSE') stage.ports = rest.split(' ');
   else if (name === 'VOLUME') stage.volumes = rest.split(' ');
-  else throw new Error(`no way to do ${name}`);
+  else throw new Error(`unsupported Dockerfile instruction: ${name}`);
 }
 
 /**

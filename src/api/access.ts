@@ -139,5 +139,5 @@ function ruleMessage({ name, rule }: NamedRule): Outgoing<wire.AccessRule> {
 }
 
 function unknownKind(kind: string): RollcallError {
-  return invalid(`the kind of a rule must be one of ${RULE_KINDS.join(', ')}, got "${kind}"`);
+  return invalid(`rule kind must be one of ${RULE_KINDS.join(', ')}, got "${kind}"`);
 }

@@ -76,7 +76,7 @@ export function withMissing<C extends { readonly up: number }>(counts: C, expect
 export const OF_REGISTRATION = { register, updateInstance };
 
 const NOT_STATIC =
-  'this call registers only static instances: for others use RegisterStream, or the stream of a session';
+  'this call registers only static instances: for others use RegisterStream or a session stream';
 
 export const CATALOG: OperationsOf<
   wire.Services['Catalog'],
@@ -251,7 +251,7 @@ function placeFrom(token: string): Creation | undefined | RollcallError {
   const [, revision, ordinal] = /^(\d{1,16})\.(\d{1,10})$/.exec(token) ?? [];
   const createRevision = Number(revision);
   if (!Number.isSafeInteger(createRevision))
-    return invalid('after must be the next_after of an earlier answer');
+    return invalid('after must be the next_after of a previous response');
   return { createRevision: asRevision(createRevision), ordinal: Number(ordinal) };
 }
 

@@ -23,11 +23,11 @@ export interface CallSink extends Sink {
 }
 
 /** Returns a handler that logs faults with `logMessage`, which should say what failed. */
-export function faultsTo(logger: Logger, what = 'a call failed by an internal error'): Fault {
+export function faultsTo(logger: Logger, what = 'a call failed with an internal error'): Fault {
   return (error) => {
     const stack = error instanceof Error ? error.stack : String(error);
     logger.error({ event: 'call.failed', error: stack }, what);
-    const text = 'internal error of this member: see its log';
+    const text = 'internal error on this member: see its log';
     return new RollcallError('INTERNAL', text, { outcome: 'unknown' });
   };
 }

@@ -67,7 +67,7 @@ export class Conversation implements CallSink {
     this.#timeoutMs = Math.min(timeoutMs || REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX);
     this.#attachment = attachContained(context, { ...party, ordered: true }, this);
     this.#cancel = context.ports.after(this.#timeoutMs, () => {
-      const text = 'no leader confirmed it in time: it may have been done';
+      const text = 'timed out waiting for confirmation by a leader: the request may have been applied';
       this.fail(new RollcallError('TIMEOUT', text, { outcome: 'unknown' }));
     });
   }

@@ -52,7 +52,7 @@ export interface Question<Message = never, Response = unknown> {
 export type Need = 'anyRole' | Verb;
 
 const OF_CLUSTER =
-  'this is about the whole cluster: ask it in the default namespace (`--namespace default`)';
+  'this request concerns the whole cluster: send it in the default namespace (`--namespace default`)';
 
 /**
  * Returns a DENIED error if the principal lacks the required permission, or undefined if it is
@@ -154,7 +154,7 @@ function examining<Found>(
   return examiner === undefined
     ? new RollcallError(
         'UNIMPLEMENTED',
-        'a member inside of another program does not examine its machine',
+        'diagnostics are not available on a member that is embedded in another program',
       )
     : ask(examiner);
 }
@@ -313,7 +313,7 @@ function membershipRequest(
   if ([actor, reason].some((text) => Buffer.byteLength(text) > TEXT_BYTES_MAX))
     return new RollcallError(
       'TOO_LARGE',
-      `who and reason have at most ${TEXT_BYTES_MAX} bytes each`,
+      `actor and reason must be at most ${TEXT_BYTES_MAX} bytes each`,
     );
   const terms = { isDryRun: dryRun, by: { actor, reason } };
   if (wanted === 'voters') return { action: wanted, count: voters, ...terms };

@@ -166,7 +166,7 @@ function readRequest(
 function placeProblem(place: number, { revision }: Answered): RollcallError | undefined {
   if (place <= revision) return undefined;
   const text =
-    'the earlier pages came from another cluster, or from before it was restored: start again at the first page';
+    'the previous pages came from another cluster, or from before a restore: start again at the first page';
   return new RollcallError('WRONG_CLUSTER', text);
 }
 
@@ -179,8 +179,8 @@ export function outcomeOf<Type extends Outcome['type']>(
   delivery: Answered,
   type: Type,
 ): Outcome & { readonly type: Type } {
-  assert(delivery.type === 'outcome', 'a change is answered with an outcome');
-  assert(delivery.outcome.type === type, `the outcome is ${type}`);
+  assert(delivery.type === 'outcome', 'the delivery for a write must be an outcome');
+  assert(delivery.outcome.type === type, `expected an outcome of type ${type}`);
   return delivery.outcome as Outcome & { readonly type: Type };
 }
 
@@ -188,8 +188,8 @@ export function answerOf<Type extends Answer['type']>(
   delivery: Answered,
   type: Type,
 ): Answer & { readonly type: Type } {
-  assert(delivery.type === 'answer', 'a read is answered with an answer');
-  assert(delivery.answer.type === type, `the answer is ${type}`);
+  assert(delivery.type === 'answer', 'the delivery for a read must be a query result');
+  assert(delivery.answer.type === type, `expected a query result of type ${type}`);
   return delivery.answer as Answer & { readonly type: Type };
 }
 

@@ -92,7 +92,7 @@ export function hashSecret(secret: Uint8Array): Uint8Array | RollcallError {
   const { length } = secret;
   if (length < SESSION_SECRET_BYTES_MIN || length > SESSION_SECRET_BYTES_MAX) {
     return invalid(
-      `secret must have ${SESSION_SECRET_BYTES_MIN} to ${SESSION_SECRET_BYTES_MAX} bytes, got ${length}`,
+      `secret must be ${SESSION_SECRET_BYTES_MIN} to ${SESSION_SECRET_BYTES_MAX} bytes long, got ${length}`,
     );
   }
   return createHash('sha256').update(secret).digest();

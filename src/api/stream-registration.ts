@@ -114,7 +114,7 @@ export class Holds {
     if (state === undefined) return changed(invalid(`unknown state ${number}`));
     const hold = this.#held.get(keyOf(party, { service, id }));
     if (hold !== undefined) return hold.change({ state }, changed);
-    const text = `this member holds no ${service}/${id} for this caller: ask over the channel of its RegisterStream`;
+    const text = `this member has no stream registration of ${service}/${id} for this client: use the same channel as for RegisterStream`;
     changed(new RollcallError('NO_NODE', text));
   }
 }
@@ -191,7 +191,7 @@ export class Hold {
       },
       replaced: (instance, revision) => {
         this.#show(instance, revision, RegistrationStatus.REPLACED);
-        this.#teller.fail(new RollcallError('REPLACED', 'another registration took the id'));
+        this.#teller.fail(new RollcallError('REPLACED', 'another registration took over the ID'));
       },
       lost: () => this.#beginAgain(),
       failed: (error) => this.#teller.fail(error),
@@ -475,6 +475,6 @@ class Attempt implements CallSink {
 
 function keptError(): RollcallError {
   const text =
-    'the instance is not registered now: the change is kept, and sent when it registers again';
+    'the instance is not registered at the moment: the update is saved and will be applied when it re-registers';
   return new RollcallError('UNAVAILABLE', text, { outcome: 'unknown' });
 }

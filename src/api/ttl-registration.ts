@@ -260,7 +260,7 @@ export class KeptRegistrations {
 }
 
 function keepsNone({ service, id }: Target): RollcallError {
-  return new RollcallError('NO_NODE', `this caller keeps no ${service}/${id}`);
+  return new RollcallError('NO_NODE', `this client has no TTL registration of ${service}/${id}`);
 }
 
 function heldByOther({ service, id, url }: Instance): RollcallError {
@@ -275,7 +275,7 @@ async function untilUncrossed<Result>(attempt: () => Promise<Result>): Promise<R
     } catch (error) {
       if (!isRollcallError(error) || !CROSSED.has(error.code)) throw error;
       if (tries === TRIES) {
-        const text = 'it is being changed through another member as well: say it again';
+        const text = 'the registration is being changed concurrently through another member: retry the request';
         throw new RollcallError('UNAVAILABLE', text, { outcome: 'unknown', cause: error });
       }
     }
@@ -301,7 +301,7 @@ async function share(
  */
 async function join(talk: Conversation, { session }: TtlRegistration): Promise<void> {
   if ((await share(talk, session.name))?.session !== session.id)
-    throw new RollcallError('SESSION_EXPIRED', 'the registration has just ended');
+    throw new RollcallError('SESSION_EXPIRED', 'the registration has just expired');
 }
 
 /**

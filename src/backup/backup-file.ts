@@ -80,7 +80,7 @@ async function* rowsIn(
  * written that way.
  */
 function unreadable(name: string): RollcallError {
-  return new RollcallError('CORRUPT', `${name} is whole, and holds what is no state of a cluster`);
+  return new RollcallError('CORRUPT', `${name} has valid checksums, but does not contain a valid cluster state`);
 }
 
 /**
@@ -177,23 +177,23 @@ async function* fromFile(
   if (await source.hasMore())
     throw new RollcallError(
       'CORRUPT',
-      `${name}: something follows its end at byte ${source.offset}`,
+      `${name}: unexpected data after the end of the backup at byte ${source.offset}`,
     );
 }
 
 async function readFirstLine(source: Source, name: string): Promise<void> {
   if (!(await source.hasMore()))
-    throw new RollcallError('CORRUPT', `${name} is empty: no backup was written there`);
+    throw new RollcallError('CORRUPT', `${name} is empty: no backup was written to it`);
   const line = await source.peek(FIRST_LINE.length);
   const words = line.subarray(0, VERSION_AT);
   if (!words.equals(FIRST_LINE.subarray(0, words.length)))
-    throw new RollcallError('INVALID_ARGUMENT', `${name} is no backup of Rollcall`);
+    throw new RollcallError('INVALID_ARGUMENT', `${name} is not a Rollcall backup`);
   await source.take(FIRST_LINE.length);
   if (line[VERSION_AT] === 1) throw beforeFirstRelease(name);
   if (line[VERSION_AT] !== FIRST_LINE[VERSION_AT])
     throw new RollcallError(
       'NEWER_VERSION',
-      `${name} was written by a newer build: its layout is ${line[VERSION_AT]}, and this one reads ${FIRST_LINE[VERSION_AT]}`,
+      `${name} was written by a newer build: its format version is ${line[VERSION_AT]}, but this build reads version ${FIRST_LINE[VERSION_AT]}`,
     );
 }
 
@@ -237,7 +237,7 @@ class Source {
     const taken = await this.peek(length);
     if (taken.length < length) {
       const end = this.offset + taken.length;
-      throw new RollcallError('CORRUPT', `${this.#name} ends at byte ${end}: the rest is missing`);
+      throw new RollcallError('CORRUPT', `${this.#name} is truncated at byte ${end}`);
     }
     this.#kept = this.#kept.subarray(length);
     this.offset += length;
@@ -257,7 +257,7 @@ export async function writeBackup(
 ): Promise<number> {
   const found = await stat(file).catch(() => undefined);
   if (found?.isDirectory() === true)
-    throw new RollcallError('INVALID_ARGUMENT', `${file} is a folder: name a file in it`);
+    throw new RollcallError('INVALID_ARGUMENT', `${file} is a directory: pass the path of a file`);
   // Restrict the file to its owner, because a backup contains the data of every node regardless of
   // ACLs.
   return await writeWhole(file, PRIVATE_FILE, async (out) => {

@@ -95,7 +95,7 @@ export class BackupSchedule {
         if (signal.aborted) return;
         logger.warn(
           { event: 'backup.failed', dir, error: String(error) },
-          'no backup was taken, and the next is tried soon',
+          'backup failed; retrying soon',
         );
         dueAtMs = performance.now() + Math.min(RETRY_MS, everyMs);
       }
@@ -125,7 +125,7 @@ export class BackupSchedule {
     const name = this.#nameAt(Date.now(), before);
     const file = join(dir, name);
     const bytes = await writeBackup(file, until(signal, take()));
-    logger.info({ file, bytes }, 'took a backup');
+    logger.info({ file, bytes }, 'backup completed');
     await this.#removeOldest(before, before.length + 1 - keep);
   }
 
@@ -139,7 +139,7 @@ export class BackupSchedule {
       await rm(join(dir, file)).catch((error) => {
         logger.warn(
           { event: 'backup.prune_failed', dir, error: String(error) },
-          'an old backup cannot be removed, and stays',
+          'failed to delete an old backup',
         );
       });
   }

@@ -135,7 +135,7 @@ export function stepStatus(
   if (rollout.state === 'paused') blockers.push('the rollout is paused');
   if (forMs < rollout.everyMs)
     blockers.push(`the step lasts another ${Math.ceil((rollout.everyMs - forMs) / 1_000)} s`);
-  if (rollout.requiresVerify) blockers.push("the leader's --verify command must have succeeded");
+  if (rollout.requiresVerify) blockers.push("the rollout's --verify command must succeed");
   return { ...evaluation, ...totalsOf(reports), blockers: isOver(rollout) ? [] : blockers };
 }
 
@@ -144,7 +144,7 @@ export function describeStep(status: StepStatus): readonly string[] {
   return [
     `new version: ${describeResults(status.new)}`,
     `old version: ${describeResults(status.old)}`,
-    ...status.blockers.map((blocker) => `promotion waits: ${blocker}`),
+    ...status.blockers.map((blocker) => `promotion blocked: ${blocker}`),
   ];
 }
 

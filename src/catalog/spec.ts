@@ -36,11 +36,11 @@ export function wholeSpec(stated: StatedSpec): InstanceSpec {
 
 export function specProblem(spec: InstanceSpec): string | undefined {
   const { service, port, ports, tags } = spec;
-  if (!isPort(port)) return `port ${port} outside 1..${PORT_MAX}`;
+  if (!isPort(port)) return `port ${port} is outside 1..${PORT_MAX}`;
   for (const name of [...Object.keys(ports), ...Object.keys(tags)])
     if (name === UNUSABLE) return `"${name}" cannot be the name of a port or a tag`;
   const misnumbered = Object.keys(ports).find((name) => !isPort(ports[name]!));
-  if (misnumbered !== undefined) return `port ${misnumbered} outside 1..${PORT_MAX}`;
+  if (misnumbered !== undefined) return `port ${misnumbered} is outside 1..${PORT_MAX}`;
   const problem = nameProblem(service);
   return problem === undefined ? placeProblem(spec) : `service: ${problem}`;
 }

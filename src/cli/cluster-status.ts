@@ -59,7 +59,7 @@ export async function askMember<Answer>(
   ask: (options: api.MemberCallOptions) => Promise<Answer>,
   timeoutMs = PASSED_TIMEOUT_MS,
 ): Promise<Answer> {
-  if (member === undefined) throw new Error('there is no such member');
+  if (member === undefined) throw new Error('no such member');
   try {
     return await ask({ member: member.name, timeoutMs });
   } catch (error) {
@@ -145,7 +145,7 @@ export function noteSilent({
   unreachableMembers,
 }: Pick<Answers<unknown>, 'unreachableMembers'>): void {
   if (unreachableMembers.length > 0)
-    note(`incomplete, since these members told nothing: ${unreachableMembers.join(', ')}`);
+    note(`the output is incomplete because these members did not respond: ${unreachableMembers.join(', ')}`);
 }
 
 /** The timeout for the quorum check. It is short because members respond from memory. */
@@ -162,7 +162,7 @@ export async function byAllMembers(
   const word = await ask(client);
   if (word.quorate.length === 0) return noQuorum(word, error.outcome) ?? error;
   if (error.code !== 'NO_QUORUM') return error;
-  const text = `the member that was asked is cut off from the others, of which ${word.quorate.join(', ')} work`;
+  const text = `the member that received the request is partitioned from the others, of which ${word.quorate.join(', ')} still have a quorum`;
   return new RollcallError('BEHIND', text, { outcome: error.outcome, cause: error });
 }
 
@@ -198,9 +198,9 @@ function noQuorum(
 ): RollcallError | undefined {
   if (answering.length === 0) return undefined;
   const names = answering.join(', ');
-  const verbs = answering.length === 1 ? 'answers, but knows' : 'answer, but know';
+  const verbs = answering.length === 1 ? 'responds, but has' : 'respond, but have';
   const where = isSure ? '' : ` at ${names}`;
-  const text = `no quorum${where}: ${names} ${verbs} of no leader with a majority behind it now`;
+  const text = `no quorum${where}: ${names} ${verbs} no leader backed by a majority`;
   return new RollcallError('NO_QUORUM', text, { ...(outcome && { outcome }) });
 }
 

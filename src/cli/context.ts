@@ -163,7 +163,7 @@ export class Command extends PlainCommand {
 
   /** Adds `--dry-run`. */
   dryRun(): this {
-    return this.option('--dry-run', 'show what would happen and who is affected; change nothing');
+    return this.option('--dry-run', 'show what would happen and what is affected; change nothing');
   }
 
   /**
@@ -176,7 +176,7 @@ export class Command extends PlainCommand {
 
   /** Adds `--timeout`, which applies to each request. */
   timeout(byDefault = '5s'): this {
-    const about = `give up after this long (default: ${byDefault})`;
+    const about = `timeout of each request (default: ${byDefault})`;
     return this.option('--timeout <duration>', about, parseSpanOption);
   }
 

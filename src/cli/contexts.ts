@@ -45,7 +45,7 @@ function readContexts(): Contexts {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
   }
-  throw new Failure(`${path} holds no contexts`, 'remove it, and add them again');
+  throw new Failure(`${path} is not a valid contexts file`, 'delete it and add the contexts again');
 }
 
 export async function writeContexts(contexts: Contexts): Promise<void> {
@@ -76,8 +76,8 @@ export function useContext(name: string, isKept: (variable: string) => boolean):
 
 function noContext(name: string, contexts: Contexts): Exit {
   const near = describeNear(nearNames(name, Object.keys(contexts)));
-  const hint = 'list them with `rollcall context list`, or add one with `rollcall context add`';
-  return new Failure(`there is no context ${name}${near}`, hint);
+  const hint = 'list contexts with `rollcall context list`, or add one with `rollcall context add`';
+  return new Failure(`unknown context ${name}${near}`, hint);
 }
 
 /**
@@ -100,10 +100,10 @@ const COLUMNS: readonly Column<ReturnType<typeof rowOf>>[] = [
 ];
 
 export function addContext(program: Command): void {
-  const group = program.child('context', 'give names to clusters and credentials');
+  const group = program.child('context', 'manage named contexts: endpoints and credentials of clusters');
   const add: Command = group
-    .child('add', 'remember the endpoints and credentials of this command')
-    .argument('<name>', 'for `rollcall --context <name>`')
+    .child('add', 'save the given endpoints and credentials as a context')
+    .argument('<name>', 'name to use with `rollcall --context <name>`')
     .action((name: string) => remember(name, endpointsOf(add)))
     .examples([
       [
@@ -118,30 +118,30 @@ export function addContext(program: Command): void {
       const rows = Object.entries(readContexts()).map(rowOf);
       return printRows(rows, output, { row: (row) => row, columns: COLUMNS });
     })
-    .examples([['', 'where they are, and for which a token is kept']]);
+    .examples([['', 'show their endpoints, and which have a token']]);
   group
     .child('remove', 'remove a context')
     .argument('<name>', 'name of the context')
     .action((name: string) => forget(name))
-    .examples([['prod', 'the cluster stays as it is']]);
+    .examples([['prod', 'does not affect the cluster']]);
   group.examples([
-    ['list', 'which there are'],
+    ['list', 'list the saved contexts'],
     ['rollcall --context prod status', 'for one command'],
-    ['export ROLLCALL_CONTEXT=prod', 'for all of this shell'],
+    ['export ROLLCALL_CONTEXT=prod', 'for all commands in this shell'],
   ]);
 }
 
 async function remember(name: string, endpoints: readonly string[] | undefined): Promise<void> {
   if (endpoints === undefined)
-    throw new UsageError('endpoints are missing', 'add --endpoints HOST:PORT,…');
+    throw new UsageError('missing endpoints', 'add --endpoints HOST:PORT,…');
   const context = { ...presentContext(), ROLLCALL_ENDPOINTS: endpoints.join(',') };
   await writeContexts({ ...readContexts(), [name]: context });
-  printText(`${name} stands in ${contextFile()}: rollcall --context ${name} status`);
+  printText(`saved context ${name} in ${contextFile()}; try: rollcall --context ${name} status`);
 }
 
 async function forget(name: string): Promise<void> {
   const { [name]: known, ...others } = readContexts();
   if (known === undefined) throw noContext(name, others);
   await writeContexts(others);
-  printText(`${name} is forgotten`);
+  printText(`context ${name} removed`);
 }

@@ -57,7 +57,7 @@ export async function readMetrics(httpAddress: string, timeoutMs: number): Promi
     secureContext: tls && secureContextOf(tls),
   });
   const text = await response.text();
-  if (!response.ok) throw new Error(`${url} answered ${response.status}: ${text.trim()}`);
+  if (!response.ok) throw new Error(`${url} responded with status ${response.status}: ${text.trim()}`);
   return text;
 }
 

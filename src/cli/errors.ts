@@ -71,62 +71,61 @@ interface Advice {
 }
 
 export const FIND_MEMBERS =
-  'see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; `rollcall dev` starts a cluster to try things out';
+  "check that the members are running, or specify other members' client addresses (port 8655) with --endpoints or ROLLCALL_ENDPOINTS; `rollcall dev` starts a local cluster for testing";
 /** The hint for ID_IN_USE. The error message already names the holder of the ID. */
 const ID_TAKEN =
-  'if that is another server, give this one an --id of its own; if it is this one where it ran before, stop it there first, or take the id with --takeover: that takes the other off the roll, even while it works';
-const REPORT = 'this is a bug: report it with the log of the member';
+  'if the holder is another server, give this one a different --id; if it is an earlier run of this server, stop that first, or use --takeover, which deregisters the holder even if it is healthy';
+const REPORT = "this is a bug: please report it with the member's log";
 
 const REMEDIES: Readonly<Record<ErrorCode, string>> = {
-  NO_NODE: 'see what is there with `rollcall services` and `rollcall tree ls /`',
+  NO_NODE: 'list what exists with `rollcall services` and `rollcall tree ls /`',
   NODE_EXISTS: 'choose another name, or change the existing node',
   NO_PARENT: 'create the parent first, or use `tree create --parents`',
-  BAD_VERSION: 'somebody changed it: read it again, then decide',
-  NOT_EMPTY: 'delete what is below it first',
+  BAD_VERSION: 'another client changed it: read it again before you retry',
+  NOT_EMPTY: 'delete its children first',
   NO_CHILDREN_FOR_EPHEMERALS: 'create it below a node that is not ephemeral',
-  GUARD_FAILED: 'somebody changed what the transaction checks: read it again, then decide',
+  GUARD_FAILED: 'another client changed a node that the transaction checks: read it again before you retry',
   INVALID_ARGUMENT: 'see the --help of this command',
-  TOO_LARGE: 'a node holds at most 1 MiB: store the data elsewhere, and its location here',
+  TOO_LARGE: 'a node holds at most 1 MiB: store the data elsewhere and keep only its location in the node',
   SESSION_EXPIRED: 'run the command again: it opens a new session',
   MOVED: 'another process uses the same session: open one for each process',
   WRONG_SECRET: 'the session belongs to another client: open a new one',
   SEQ_GAP: REPORT,
   SEQ_REUSED: REPORT,
   RESULT_DROPPED: 'read the state to see whether the change was applied',
-  WINDOW_FULL: 'wait until some requests of this session are answered, then try again',
+  WINDOW_FULL: 'wait for some requests of this session to complete, then try again',
   NO_SESSION: 'run the command again: it opens a new session',
   ID_IN_USE: ID_TAKEN,
-  REPLACED: 'two servers use the same id: give each its own --id',
-  DENIED: 'ask an admin for it, or use other credentials: see `rollcall access grant --help`',
-  QUOTA_EXCEEDED: 'delete nodes there, or raise the quota with `rollcall tree quota`',
-  NO_QUORUM: 'start the members that do not run: `rollcall status` names those that do not answer',
+  REPLACED: 'two servers use the same ID: give each its own --id',
+  DENIED: 'ask an admin for the permission, or use other credentials: see `rollcall access grant --help`',
+  QUOTA_EXCEEDED: 'delete nodes in that subtree, or raise the quota with `rollcall tree quota`',
+  NO_QUORUM: 'start the members that are down: `rollcall status` lists the unreachable ones',
   TIMEOUT: 'see `rollcall status` and `rollcall members`, then try again',
   ABORTED: 'the request was cancelled: try again',
   OVERLOADED: 'the member is overloaded: try again in a moment',
-  BEHIND: 'try again in a moment, or ask another member with --endpoints',
+  BEHIND: 'try again in a moment, or use another member with --endpoints',
   UNAVAILABLE: FIND_MEMBERS,
   CLOSED: 'the connection was closed: try again',
   PROTOCOL:
-    'check that --endpoints names the client port (8655) of a member of a compatible version',
-  COMPACTED: 'the history does not go back that far: start again from a snapshot',
+    'check that --endpoints points to the client port (8655) of a member with a compatible version',
+  COMPACTED: 'that revision has been compacted: start again from a snapshot',
   WRONG_CLUSTER:
-    'name endpoints of only one cluster in --endpoints; `rollcall status` with one at a time shows which is in use',
-  NEWER_VERSION: 'upgrade the members that are behind: `rollcall status` names them',
+    'list endpoints of only one cluster in --endpoints; run `rollcall status` with each endpoint to see its cluster',
+  NEWER_VERSION: 'upgrade the members that run an older build: `rollcall status` lists them',
   OLDER_VERSION:
-    'to take the data along, start the cluster with the build that wrote it and run its `rollcall export /`; then start this ' +
-    'build on an empty data directory and run `rollcall tree import`',
+    'to migrate the data, start the cluster with the build that wrote it and run its `rollcall export /`; then start this ' + 'build on an empty data directory and run `rollcall tree import`',
   WRONG_MEMBER: 'give each member a data directory of its own with --data-dir',
   REMOVED: 'empty its data directory and start it with --join',
-  QUORUM_AT_RISK: 'first bring back the members that do not answer: `rollcall status` names them',
-  CONFIRMATION_REQUIRED: 'first correct what it names, or add the flag that accepts it',
+  QUORUM_AT_RISK: 'first restore the unreachable members: `rollcall status` lists them',
+  CONFIRMATION_REQUIRED: 'fix the reported condition first, or add the flag that confirms the change',
   NO_INSTANCE: 'see `rollcall instances SERVICE`, or wait for one with `rollcall wait SERVICE`',
   DEREGISTERED: 'see who removed it, and why, with `rollcall why SERVICE/ID`',
   UNIMPLEMENTED:
     'this member does not support the request: send it to another one with --endpoints',
-  CORRUPT: 'a member found damaged data and does not serve it: see its log',
+  CORRUPT: 'a member detected corrupt data and does not serve it: see its log',
   INTERNAL: REPORT,
   UNAUTHENTICATED:
-    'use credentials of this cluster that have not ended: see `rollcall access token --help` and `rollcall cert client --help`',
+    'use unexpired credentials issued by this cluster: see `rollcall access token --help` and `rollcall cert client --help`',
 };
 
 /** Exit codes by error code. All other errors exit with 1. */
@@ -152,7 +151,7 @@ export function describeFailure(error: unknown, where: string): Advice & Pick<Er
     const advice = adviceOn(error);
     const message =
       error.code === 'UNAVAILABLE'
-        ? `no member has answered in time at ${error.endpoint ?? where}`
+        ? `no member responded in time at ${error.endpoint ?? where}`
         : error.message;
     const doubt = error.outcome === 'unknown' ? ' (it may have been applied)' : '';
     return { message: message + doubt, ...advice };
@@ -220,12 +219,12 @@ export const CAUSES = {
   unknownRule: {
     code: 'NO_NODE',
     isContextual: true,
-    hint: 'see who and what there is with `rollcall access list`',
+    hint: 'list roles, identities and tokens with `rollcall access list`',
   },
   unknownNamespace: {
     code: 'NO_NODE',
     isContextual: true,
-    hint: 'see which there are with `rollcall namespace list`',
+    hint: 'list namespaces with `rollcall namespace list`',
   },
   existingNamespace: {
     code: 'NODE_EXISTS',
@@ -235,75 +234,75 @@ export const CAUSES = {
   unknownToken: {
     code: 'INVALID_ARGUMENT',
     isContextual: true,
-    hint: 'make it with `rollcall access token create NAME --role ROLE`',
+    hint: 'create the token with `rollcall access token create NAME --role ROLE`',
   },
   showedNothing: {
     code: 'DENIED',
     // Members identify a client by its IP address if it presented no credentials.
     says: /not permitted: (ip:\S+|anonymous) lacks /,
-    hint: 'you sent no token: set ROLLCALL_TOKEN, or name its file with --token-file; or use a certificate with --cert and --key',
+    hint: 'no token was sent: set ROLLCALL_TOKEN or --token-file, or use a certificate with --cert and --key',
   },
   takenOff: {
     code: 'DENIED',
     says: /was deregistered by .*, (until that is lifted|for another)/,
-    hint: 'use another --id, or ask that operator to allow this one again with `rollcall undrain SERVICE/ID`',
+    hint: 'use another --id, or ask the operator to unblock this one with `rollcall undrain SERVICE/ID`',
   },
   withoutTls: {
     code: 'UNAUTHENTICATED',
     reason: 'TLS_REQUIRED',
-    hint: 'name the file of the CA with --ca, or in ROLLCALL_CA',
+    hint: 'specify the CA certificate file with --ca or ROLLCALL_CA',
   },
   tokenInClear: {
     code: 'INVALID_ARGUMENT',
     // The SDK raises this error instead of sending a token over an unencrypted connection.
     reason: 'PLAINTEXT_TOKEN',
-    hint: 'name the file of the CA with --ca; add --insecure only where the network keeps strangers away',
+    hint: 'specify the CA certificate file with --ca; use --insecure only on a trusted network',
     isUsage: true,
   },
   unusableFiles: {
     code: 'INVALID_ARGUMENT',
     reason: 'INVALID_TLS_OPTIONS',
-    hint: 'check the files that --ca, --cert and --key name, or ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
+    hint: 'check the files given by --ca, --cert and --key, or by ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
     isUsage: true,
   },
   tokenEnded: {
     code: 'UNAUTHENTICATED',
     reason: 'TOKEN_EXPIRED',
-    hint: 'an admin makes another with `rollcall access token create NAME --replace`',
+    hint: 'an admin can issue a new token with `rollcall access token create NAME --replace`',
   },
   clientCertificateEnded: {
     code: 'UNAUTHENTICATED',
     reason: 'CLIENT_CERTIFICATE_EXPIRED',
-    hint: 'make another with `rollcall cert client NAME`, where the key of the CA is',
+    hint: 'issue a new certificate with `rollcall cert client NAME` on the machine that has the CA key',
   },
   memberCertificateEnded: {
     code: 'UNAVAILABLE',
     reason: 'SERVER_CERTIFICATE_EXPIRED',
-    hint: 'make another with `rollcall cert member NAME --renew`, where the key of the CA is, and bring it to that member: it takes it without a restart',
+    hint: 'renew it with `rollcall cert member NAME --renew` on the machine that has the CA key, and copy it to the member, which reloads it without a restart',
   },
   otherHost: {
     code: 'UNAVAILABLE',
     reason: 'HOSTNAME_MISMATCH',
-    hint: 'if a member runs there, use a name or an address that its certificate has, or make it another with all of them: `rollcall cert member NAME --renew --host HOST`',
+    hint: 'if a member runs there, use a host name or address that is in its certificate, or reissue the certificate with all of them: `rollcall cert member NAME --renew --host HOST`',
   },
   otherCa: {
     code: 'UNAVAILABLE',
     reason: 'UNKNOWN_CA',
-    hint: 'name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with `rollcall cert show`',
+    hint: "specify this cluster's CA with --ca or ROLLCALL_CA, and inspect the certificates with `rollcall cert show`",
   },
   readOnlyDisk: {
     code: 'EROFS',
-    hint: 'that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see `dmesg`)',
+    hint: 'that file system is read-only: it was mounted that way, or remounted after a disk error (see `dmesg`)',
   },
-  fullDisk: { code: 'ENOSPC', hint: 'make room on that disk' },
+  fullDisk: { code: 'ENOSPC', hint: 'free up space on that disk' },
   missingFile: {
     code: 'ENOENT',
     says: /no such file or directory/,
-    hint: 'check the path; a folder in which a file is to be written must be there',
+    hint: 'check the path; to write a file, its directory must exist',
   },
   noRight: {
     code: 'EACCES',
-    hint: 'give this user the right to do that, or choose another place',
+    hint: 'give this user the necessary permission, or choose another path',
   },
 } as const satisfies Readonly<Record<string, Cause>>;
 

@@ -36,7 +36,7 @@ export function checkHelpLine(program: Command, line: readonly string[]): void {
       if (optionOf(command, word).required && isWhole) i++;
     } else if (command.commands.length > 0) command = childOf(command, word);
     else if (++words > wordsMax(command)) {
-      throw new UsageError(`too many arguments for '${command.name()}': ${word}`, 'leave it out');
+      throw new UsageError(`too many arguments for '${command.name()}': ${word}`, 'remove the extra argument');
     }
   }
 }

@@ -19,7 +19,7 @@ import { describeInstanceName, type InstanceName } from './parse.js';
  */
 export function checkReason({ reason, dryRun }: { reason?: string; dryRun?: true }): void {
   if (dryRun || (reason !== undefined && reason !== '')) return;
-  throw new UsageError('a reason is missing', 'add one, such as --reason "new disk"');
+  throw new UsageError('--reason is required', 'add one, such as --reason "new disk"');
 }
 
 /**

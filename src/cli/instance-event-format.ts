@@ -16,7 +16,7 @@ const WHO_WIDTH = 14;
 const WHAT_WIDTH = 24;
 
 /** Message for a watch whose data may be stale. */
-export const STALE = 'no leader confirmed this lately: it may be out of date';
+export const STALE = 'not recently confirmed by a leader: the data may be out of date';
 
 interface Shown {
   readonly resync: boolean;
@@ -29,7 +29,7 @@ interface Shown {
  */
 export function gapOf({ resync, clusterEpoch }: Shown, before: string | undefined): string {
   if (!resync) return '';
-  return before === undefined || before === clusterEpoch ? ', after a gap' : ', of another cluster';
+  return before === undefined || before === clusterEpoch ? ', after a resync' : ', from another cluster';
 }
 
 export class RollDescriber {
@@ -54,7 +54,7 @@ export class RollDescriber {
         // Report that the watch is live only after it was reported as stale.
         if (!this.isStale) return [];
         this.isStale = false;
-        return [this.line([time, 'live', this.service, 'current again'], event.revision)];
+        return [this.line([time, 'live', this.service, 'up to date again'], event.revision)];
       default:
         return [this.movement(event, time)];
     }
@@ -66,7 +66,7 @@ export class RollDescriber {
     const gap = gapOf(event, this.clusterEpoch);
     this.clusterEpoch = event.clusterEpoch;
     const what = `${count} ${count === 1 ? 'instance' : 'instances'}${gap}`;
-    const head = this.line([time, 'roll', this.service, what], event.revision);
+    const head = this.line([time, 'list', this.service, what], event.revision);
     const lines = event.instances.map((instance) => {
       this.known.set(instance.id, instance);
       return this.line(['', '', this.who(instance), placeAndState(instance)], instance.revision);

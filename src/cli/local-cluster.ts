@@ -164,7 +164,7 @@ function startChild(
         void child.stop();
         return;
       }
-      options.onEvent?.(name, `ended (${how}), starts again in ${restartInMs} ms`);
+      options.onEvent?.(name, `exited (${how}), restarting in ${restartInMs} ms`);
     },
   });
   child.start();
@@ -206,13 +206,13 @@ async function allReady(
     if (waiting.size === 0) return true;
     if (start.refused !== undefined) {
       const text = `member ${start.refused} could not start`;
-      throw new Failure(text, 'see above what it says');
+      throw new Failure(text, 'see its log output above');
     }
     if (performance.now() > deadline) {
       const names = [...waiting].map(({ name }) => name).join(', ');
       const text = `not ready after ${timeoutMs / 1000} s: ${names}`;
       const hint =
-        'if the machine is busy, try again; "rollcall dev --log-level info" shows what they do';
+        'if the machine is busy, try again; "rollcall dev --log-level info" shows the member logs';
       throw new Failure(text, hint);
     }
     await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
@@ -252,7 +252,7 @@ export interface LocalRun {
 }
 
 export const dataNote = (data: string | undefined): string =>
-  data === undefined ? 'Data in a temporary folder, removed on exit' : `Data in ${resolve(data)}`;
+  data === undefined ? 'Data in a temporary directory, removed on exit' : `Data in ${resolve(data)}`;
 
 /**
  * Starts a local cluster, calls `use` once it is ready, and resolves after the cluster has been
@@ -287,7 +287,7 @@ function temporaryFolder(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'rollcall-'));
   } catch (error) {
-    const text = `no temporary folder can be made: ${(error as Error).message}`;
+    const text = `cannot create a temporary directory: ${(error as Error).message}`;
     throw new Failure(text, 'name a folder with --data-dir, or another place with TMPDIR');
   }
 }
@@ -317,7 +317,7 @@ export function guestLines({ cluster, closed }: LocalRun): string[] {
 
 /** Returns the output line with the URL of the web UI. */
 export function pageLine({ cluster }: LocalRun): string {
-  return `page   http://${cluster.members[0]!.httpAddress}/ui/`;
+  return `ui     http://${cluster.members[0]!.httpAddress}/ui/`;
 }
 
 interface EndpointFile {
@@ -337,7 +337,7 @@ export async function writeEndpointFile(folder: string, endpoints: string): Prom
   const text = `${endpoints}\n`;
   try {
     if (await namesAnother(file, endpoints)) {
-      const problem = `${file} leads to another cluster, which runs: programs reach this one with ROLLCALL_ENDPOINTS=${endpoints}`;
+      const problem = `${file} points to another running cluster: set ROLLCALL_ENDPOINTS=${endpoints} to use this one`;
       return { problem, remove: () => {} };
     }
     // Set the modes explicitly, regardless of the umask, because clients ignore an endpoint file
@@ -346,8 +346,8 @@ export async function writeEndpointFile(folder: string, endpoints: string): Prom
     writeFileSync(file, text);
     chmodSync(file, 0o644);
   } catch (error) {
-    const problem = `${file} cannot be written: ${(error as Error).message}`;
-    const hint = `start programs with ROLLCALL_ENDPOINTS=${endpoints}, or they do not find this cluster`;
+    const problem = `cannot write ${file}: ${(error as Error).message}`;
+    const hint = `set ROLLCALL_ENDPOINTS=${endpoints} so that programs can find this cluster`;
     return { problem: `${problem}\n${hint}`, remove: () => {} };
   }
   return { remove: () => removeIfOurs({ directory, file, text }) };
@@ -460,15 +460,15 @@ export async function planGuests(
       for (const each of portsFrom(first, members)) given.add(each);
       continue;
     }
-    const inUse = given.has(taken) ? 'has another use in this cluster' : 'is in use';
-    const why = isPort(taken) ? inUse : 'does not exist';
+    const inUse = given.has(taken) ? 'is already used by this cluster' : 'is in use';
+    const why = isPort(taken) ? inUse : 'is not a valid port';
     const other = `--${name}-port ${await freeGuestPort(first, members, canOpen)}`;
     if (wanted !== undefined)
       throw new UsageError(
         `port ${taken}, for ${guests}, ${why}`,
         given.has(taken) ? `use ${other}` : `stop the process that uses it, or: ${other}`,
       );
-    closed.push(`closed to ${guests}: port ${taken} ${why}; another one: ${other}`);
+    closed.push(`disabled for ${guests}: port ${taken} ${why}; to enable, use ${other}`);
   }
   return { ports, closed };
 }
@@ -482,7 +482,7 @@ async function freeGuestPort(
   for (const start of [Math.max(from, GUEST_PORT_MIN) + BASE_STEP, GUEST_PORT_MIN])
     for (let free = start; free + members <= PORT_MAX; free += BASE_STEP)
       if ((await firstNotFree(portsFrom(free, members), canOpen)) === undefined) return free;
-  throw new UsageError('no port is free', 'end programs that listen on this machine');
+  throw new UsageError('no port is free', 'stop some programs that listen on this machine');
 }
 
 const portsFrom = (first: number, count: number): number[] =>

@@ -152,7 +152,7 @@ export function printTable<Row>(
   printLine(paint('dim', header!));
   for (const line of lines) printLine(line);
   const isCut = width !== undefined && renderTable(columns, rows).slice(1).join() !== lines.join();
-  if (isCut) note(`cut to ${width} columns: use -o wide to see everything`);
+  if (isCut) note(`truncated to ${width} columns: use -o wide to see everything`);
 }
 
 /** Prints a diagnostic line to stderr, separate from the command's results. */
@@ -174,8 +174,8 @@ export function endWithoutReader(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(0);
     printFailure(
-      `the result cannot be written: ${error.message}`,
-      'check where standard output goes',
+      `cannot write the output: ${error.message}`,
+      'check where standard output is redirected',
     );
     process.exit(1);
   });

@@ -60,12 +60,12 @@ export function parseSpanOption(text: string): number {
 
 export function parseAtLeastOne(text: string): number {
   const count = parseCount(text);
-  if (count === 0) throw new InvalidArgumentError('Expected a whole number, 1 or more.');
+  if (count === 0) throw new InvalidArgumentError('Expected an integer of at least 1.');
   return count;
 }
 
 export function parseCount(text: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('Expected a whole number.');
+  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('Expected a non-negative integer.');
   return Number(text);
 }
 
@@ -102,7 +102,7 @@ export function parseEndpoints(text: string): string[] {
   if (endpoints.length === parts.length && parts.length > 0) return endpoints;
   const bad = parts.find((part) => parseEndpoint(part) === undefined)?.trim();
   throw new InvalidArgumentError(
-    `${bad === undefined ? 'Nothing there' : `"${bad}" is not an endpoint`}: ` +
+    `${bad === undefined ? 'No endpoints given' : `"${bad}" is not an endpoint`}: ` +
       'expected HOST:PORT, several separated by commas.',
   );
 }
@@ -138,7 +138,7 @@ export function parseField(text: string, earlier: Texts = {}): Record<string, st
   const name = text.slice(0, text.indexOf('='));
   const problem = fieldProblem(name, fields[name]!);
   if (problem === undefined) return fields;
-  throw new InvalidArgumentError(`Expected a setting of balancing, or x-…: ${ended(problem)}`);
+  throw new InvalidArgumentError(`Expected a load balancing setting, or x-…: ${ended(problem)}`);
 }
 
 export const parsePolicy = textWithout(
@@ -234,12 +234,12 @@ export const parseNewPath = textWithout(
 export function parseSessionId(text: string): number {
   const id = /^(?:0x[0-9a-f]{1,14}|\d{1,16})$/i.test(text) ? Number(text) : 0;
   if (id > 0 && Number.isSafeInteger(id)) return id;
-  throw new InvalidArgumentError('Expected the id of a session: 0x14c, or 332.');
+  throw new InvalidArgumentError('Expected a session ID, such as 0x14c or 332.');
 }
 
 export function parseVersion(text: string): number {
   if (/^\d{1,10}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Expected a version: a whole number, 0 or more.');
+  throw new InvalidArgumentError('Expected a version: a non-negative integer.');
 }
 
 /** Parses the revision of a node's value, as `rollcall tree history` displays it. */

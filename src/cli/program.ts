@@ -25,7 +25,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>
     cert: async () => (await import('./commands/cert/command.js')).addCert,
     dev: async () => (await import('./commands/dev.js')).addDev,
   },
-  'Look:': {
+  'Inspect:': {
     ui: async () => (await import('./commands/ui.js')).addUi,
     status: async () => (await import('./commands/status.js')).addStatus,
     members: async () => (await import('./commands/members.js')).addMembers,
@@ -94,7 +94,7 @@ export async function createProgram(
   const typed = placeOfCommand(line);
   const program = new Command('rollcall')
     .description(
-      'Service discovery: register servers, find them, and hear at once who joins and leaves',
+      'Service discovery: register servers, find them, and watch them join and leave in real time',
     )
     .addOption(endpointsOption())
     .configureHelp({
@@ -116,10 +116,10 @@ export async function createProgram(
   if (typed < 0 || line.lastIndexOf('--version') <= typed) program.version(VERSION);
   adviseHelp(program);
   program.examples([
-    ['dev', 'a cluster on this machine, to try things out'],
-    ['register web -- node server.js', 'a server that is registered while it runs'],
-    ['watch web', 'every join, change and leave as it happens'],
-    ['instances web', 'who is registered'],
+    ['dev', 'start a local cluster for experiments'],
+    ['register web -- node server.js', 'run a server and register it while it runs'],
+    ['watch web', 'stream every join, change and leave'],
+    ['instances web', 'list the registered instances'],
   ]);
   return program;
 }
@@ -162,17 +162,17 @@ function addCredentials(program: Command): void {
   };
   const set = (variable: string) => (path: string) => say(variable, resolve(path));
   program
-    .option('--tls', 'use TLS; without --ca trust the CAs that Node.js trusts')
+    .option('--tls', 'use TLS; without --ca, trust the default CAs of Node.js')
     .option('--ca <file>', 'use TLS, and trust the CAs in this file (ROLLCALL_CA)')
-    .option('--cert <file>', 'certificate of this client (ROLLCALL_CERT)')
-    .option('--key <file>', 'the key of that certificate (ROLLCALL_KEY)')
-    .option('--token-file <file>', 'file with the token of this client (ROLLCALL_TOKEN_FILE)')
+    .option('--cert <file>', 'client certificate (ROLLCALL_CERT)')
+    .option('--key <file>', 'private key of the client certificate (ROLLCALL_KEY)')
+    .option('--token-file <file>', 'file that contains the client token (ROLLCALL_TOKEN_FILE)')
     .option(
       '--insecure',
-      'send the token to other machines without TLS, where others can read it (ROLLCALL_INSECURE=true)',
+      'allow sending the token to other machines in plaintext, without TLS (ROLLCALL_INSECURE=true)',
     )
-    .option('--namespace <name>', 'a part of the cluster with its own services and nodes')
-    .option('--context <name>', 'a cluster by its name in `rollcall context` (ROLLCALL_CONTEXT)')
+    .option('--namespace <name>', 'namespace to use; each has its own services and nodes')
+    .option('--context <name>', 'cluster to use, as named in `rollcall context` (ROLLCALL_CONTEXT)')
     .on('option:tls', () => say('ROLLCALL_CA', process.env.ROLLCALL_CA || DEFAULT_CA))
     .on('option:ca', set('ROLLCALL_CA'))
     .on('option:cert', set('ROLLCALL_CERT'))
@@ -196,7 +196,7 @@ function addCredentials(program: Command): void {
 }
 
 function endpointsOption(): Option {
-  return new Option('--endpoints <host:port,…>', 'members to ask (default: a local cluster)')
+  return new Option('--endpoints <host:port,…>', 'members to connect to (default: a local cluster)')
     .env('ROLLCALL_ENDPOINTS')
     .argParser((text: string) => (text === '' ? undefined : parseEndpoints(text)));
 }

@@ -163,8 +163,8 @@ export function checkServed({ service, instances }: Served, split: Split): void 
   const wanted = nameOf(split);
   const see = `see \`rollcall instances ${service} -o wide\``;
   if (its.length > 0)
-    throw new Failure(`no server of ${service} with the tag ${wanted} is UP`, see);
-  const message = `no server of ${service} has the tag ${wanted}`;
+    throw new Failure(`no instance of ${service} with the tag ${wanted} is UP`, see);
+  const message = `no instance of ${service} has the tag ${wanted}`;
   const tags = instances.flatMap((each) => Object.entries(each.tags));
   const names = [...new Set(tags.map(([tag, value]) => `${tag}=${value}`))];
   const others = names.filter((name) => name.startsWith(`${split.tag}=`));
@@ -175,8 +175,8 @@ export function checkServed({ service, instances }: Served, split: Split): void 
   // The tag most likely names the next version, which is not running yet, so do not suggest the
   // current version as a correction.
   const named = others.slice(0, NAMED_MAX).join(', ') + (others.length > NAMED_MAX ? ', …' : '');
-  const first = `start one first, and before that say \`rollcall split ${service} ${wanted} --weight 0\`, so that nobody gets it yet`;
-  throw new Failure(`${message}; its servers have ${named}`, first);
+  const first = `run \`rollcall split ${service} ${wanted} --weight 0\` so that the version gets no traffic yet, then start an instance of it`;
+  throw new Failure(`${message}; its instances have ${named}`, first);
 }
 
 /**
@@ -219,7 +219,7 @@ function percentOf({ weight }: Split, side: Side): number {
 
 export function end(served: Served, split?: Split): undefined {
   if (split === undefined)
-    throw new Failure(`${served.service} has no split`, 'there is nothing to end');
+    throw new Failure(`${served.service} has no split`, 'there is no split to end');
   checkSettled(served, split);
 }
 
@@ -231,8 +231,8 @@ function checkSettled({ service, instances }: Served, split: Split, next?: Split
   const { sides, idle } = route(instances, split);
   const [name, { weight }] = [nameOf(split), split];
   if (sides !== undefined) {
-    const message = `${weight} % of the users of ${service} have ${name}, and the others do not`;
-    const finish = `finish that first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
+    const message = `${service} is still split: ${weight} % of its users are on ${name}`;
+    const finish = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
     throw new Failure(message, finish);
   }
   const unused = route(instances).endpoints.filter(
@@ -243,11 +243,11 @@ function checkSettled({ service, instances }: Served, split: Split, next?: Split
   );
   if (unused.length === 0) return;
   const who = `${count(unused.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
-  const message = `${who} would get calls again: ${unused.map(({ id }) => id).join(', ')}`;
+  const message = `${who} would receive traffic again: ${unused.map(({ id }) => id).join(', ')}`;
   // An operator who requests the next version may not know about the previous split, so describe
   // it.
-  const why = `${weight === 0 ? 'nobody gets' : 'all users have'} ${name}`;
-  const said = next === undefined ? message : `${nameOf(next)} has to wait: ${why}, and ${message}`;
+  const why = `${weight === 0 ? 'no users are on' : 'all users are on'} ${name}`;
+  const said = next === undefined ? message : `cannot split traffic to ${nameOf(next)} yet: ${why}, and ${message}`;
   throw new Failure(said, `stop ${unused.length === 1 ? 'it' : 'them'} first`);
 }
 

@@ -35,7 +35,7 @@ export function describeSuspect(suspect: RememberedSuspect, served: Served, now:
     suspect.served
       ? `It may be dead, but it is served, because ${whyServed(suspect, served)}.`
       : `It is not served, because ${whyNotServed(suspect, served)}.`,
-    `It is remembered ${describeUntil(expiresAt, now)}, unless ${recovers} again before.`,
+    `It is retained ${describeUntil(expiresAt, now)}, unless ${recovers} again before then.`,
   ];
 }
 
@@ -52,7 +52,7 @@ function whyServed(suspect: RememberedSuspect, served: Served): string {
   if (isSelected(suspect, served, { split, minimumHealthy }))
     return `fewer than ${minimumHealthy}% of the instances are healthy (--minimum-healthy)`;
   const hold = `for ${describeDuration(suspect.timeoutMs)} at most`;
-  return `other instances of ${service} may be timing out or recovering with it; that lasts ${hold}`;
+  return `other instances of ${service} may be timing out or recovering at the same time; this hold lasts ${hold}`;
 }
 
 function whyNotServed(suspect: RememberedSuspect, served: Served): string {

@@ -164,7 +164,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     options: api.CreateOptions = {},
   ): Promise<api.CreateResult> {
     if (options?.kind === 'ephemeral') {
-      throw new RollcallError('NO_SESSION', 'an ephemeral node needs an owner: use session()');
+      throw new RollcallError('NO_SESSION', 'ephemeral nodes require a session; create them through session()');
     }
     return super.create(path, data, options);
   }
@@ -201,7 +201,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     checkOptions('semaphore', options);
     const limit = options?.limit;
     const isLimit = Number.isInteger(limit) && limit >= 1 && limit <= SEMAPHORE_LIMIT_MAX;
-    check('limit', isLimit, `a whole number from 1 to ${SEMAPHORE_LIMIT_MAX}`);
+    check('limit', isLimit, `an integer from 1 to ${SEMAPHORE_LIMIT_MAX}`);
     return createSemaphore(this.#recipes, path, limit);
   }
 
@@ -366,9 +366,9 @@ export class RollcallClient extends TreeCalls implements api.Client {
  */
 function checkLine(path: string): void {
   const wrong = typeof path === 'string' ? pathProblem(path) : 'path must be a string';
-  const problem = path === ROOT ? 'it must not be the root' : wrong;
+  const problem = path === ROOT ? 'it must not be the root node' : wrong;
   if (problem !== undefined)
-    throw invalid(`path of a lock, a semaphore or an election: ${problem}`);
+    throw invalid(`invalid lock, semaphore or election path: ${problem}`);
 }
 
 /** Per-member timeout for the Status RPC, which the member serves from local state. */
@@ -460,5 +460,5 @@ async function opened(
   if (state === 'CLOSED') throw closed();
   await connection.close();
   if (signal?.aborted === true) throw aborted(signal);
-  throw connection.failure(`the session was not opened within ${timeoutMs} ms`);
+  throw connection.failure(`timed out after ${timeoutMs} ms while opening the session`);
 }

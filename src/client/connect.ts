@@ -66,7 +66,7 @@ function openWith({ tls, namespace, log }: ClientTerms, token: ShownToken): Chan
     return grpcChannels(securityOf(tls || undefined, log), token, namespace);
   } catch (cause) {
     const why = isRollcallError(cause) ? plainText(cause) : (cause as Error).message;
-    const text = `option tls, or ROLLCALL_CA and the like, cannot be used: ${why}`;
+    const text = `invalid TLS configuration (option tls, ROLLCALL_CA or related variables): ${why}`;
     throw new RollcallError('INVALID_ARGUMENT', text, { cause, reason: 'INVALID_TLS_OPTIONS' });
   }
 }
@@ -75,10 +75,10 @@ function parseEndpoints(given: string | readonly string[]): string[] {
   const texts = typeof given === 'string' ? [given] : given;
   if (!Array.isArray(texts) || texts.some((text) => typeof text !== 'string'))
     throw invalid(
-      'endpoints must be HOST:PORT or a list of them; options come after them: connect(undefined, options)',
+      'endpoints must be HOST:PORT or an array of them; ' + 'to pass only options, use connect(undefined, options)',
     );
   const listed = texts.flatMap((text) => text.split(',')).filter((text) => text.trim() !== '');
   if (listed.length === 0)
-    throw invalid('no endpoint was given: pass HOST:PORT of a member, port 8655 by default');
+    throw invalid('no endpoint was given; pass the HOST:PORT of a member (default port 8655)');
   return listed.map(checkedEndpoint);
 }

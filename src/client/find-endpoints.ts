@@ -56,7 +56,7 @@ function doubtAbout(path: string): string | undefined {
   const { uid, mode } = statSync(path);
   const stranger = [lstatSync(path).uid, uid].find((each) => !own.includes(each));
   if (stranger !== undefined) return `${path} belongs to another user (uid ${stranger})`;
-  return (mode & WRITABLE_BY_OTHERS) === 0 ? undefined : `others may write to ${path}`;
+  return (mode & WRITABLE_BY_OTHERS) === 0 ? undefined : `${path} is writable by other users`;
 }
 
 /**

@@ -50,13 +50,13 @@ export function clientTerms(options: ClientOptions): ClientTerms {
   checkLabel(label);
   checkRoot(root);
   if (namespace !== '') checkNamespace(namespace);
-  check('locality.zone', locality === undefined || isText(locality?.zone), 'a name');
+  check('locality.zone', locality === undefined || isText(locality?.zone), 'a non-empty string');
   checkLogger(logger);
   check('signal', signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
   checkTls(tls);
-  check('token', token === undefined || isText(token) || typeof token === 'function', 'a token');
+  check('token', token === undefined || isText(token) || typeof token === 'function', 'a non-empty string or a function');
   check('insecure', insecure === undefined || typeof insecure === 'boolean', 'true or false');
-  check('cacheDir', cacheDir === undefined || isText(cacheDir), 'the path of a folder');
+  check('cacheDir', cacheDir === undefined || isText(cacheDir), 'a directory path');
   return {
     timeoutMs,
     learnMembers,
@@ -86,34 +86,34 @@ function backoffOf(retry: RetryPolicy): Backoff {
 
 function checkMs(option: string, value: unknown): void {
   const isMs = typeof value === 'number' && value >= 1 && value <= TIMER_MS_MAX;
-  check(option, isMs, `milliseconds from 1 to ${TIMER_MS_MAX}`);
+  check(option, isMs, `a number of milliseconds from 1 to ${TIMER_MS_MAX}`);
 }
 
 function checkLabel(label: unknown): void {
   checkText('label', label);
   const isFit = Buffer.byteLength(label) <= SESSION_LABEL_BYTES_MAX;
-  check('label', isFit, `text of at most ${SESSION_LABEL_BYTES_MAX} bytes`);
+  check('label', isFit, `a string of at most ${SESSION_LABEL_BYTES_MAX} bytes`);
 }
 
 function checkRoot(root: unknown): void {
   if (root === undefined) return;
   const problem = typeof root === 'string' ? pathProblem(root) : 'it is not a string';
-  check('root', problem === undefined, `a path: ${problem}`);
+  check('root', problem === undefined, `a valid path: ${problem}`);
 }
 
 function checkNamespace(namespace: unknown): void {
   const isText = typeof namespace === 'string';
   const isPath = isText && namespace.startsWith(ROOT);
-  check('namespace', !isPath, 'a name; the option for a path in front of all paths is root');
+  check('namespace', !isPath, 'a name, not a path; to prefix all paths, use the root option');
   const problem = isText ? namespaceProblem(namespace) : 'it is not a string';
-  check('namespace', problem === undefined, `a name: ${problem}`);
+  check('namespace', problem === undefined, `a valid name: ${problem}`);
 }
 
 function checkLogger(logger: unknown): void {
   if (logger === undefined) return;
   const methods = (logger ?? {}) as Record<string, unknown>;
   const isLogger = LOG_LEVELS.every((level) => typeof methods[level] === 'function');
-  check('logger', isLogger, `an object with the functions ${LOG_LEVELS.join(', ')}`);
+  check('logger', isLogger, `an object with the methods ${LOG_LEVELS.join(', ')}`);
 }
 
 function checkTls(tls: unknown): void {
@@ -123,11 +123,11 @@ function checkTls(tls: unknown): void {
   const { ca, certificate, key, serverName } = tls as Record<string, unknown>;
   for (const [name, value] of Object.entries({ ca, certificate, key })) {
     const isPem = value === undefined || typeof value === 'string' || value instanceof Uint8Array;
-    check(`tls.${name}`, isPem, 'PEM as text or bytes, or the path of a file');
+    check(`tls.${name}`, isPem, 'PEM text, PEM bytes or a file path');
   }
   check('tls.serverName', serverName === undefined || isText(serverName), 'a host name');
   const isPair = (certificate === undefined) === (key === undefined);
-  check('tls.certificate', isPair, 'given together with tls.key, or neither');
+  check('tls.certificate', isPair, 'set together with tls.key');
 }
 
 function isText(value: unknown): boolean {

@@ -117,7 +117,7 @@ export class NodeValue<T> implements api.Value<T> {
       state !== 'PENDING' || error !== undefined;
     const found = await underLimit(limits, (limit) => this.#snapshots.until(isKnown, limit));
     if (signal?.aborted === true) throw aborted(signal);
-    if (found === undefined) throw this.#host.late(`${this.path}: not read within ${timeoutMs} ms`);
+    if (found === undefined) throw this.#host.late(`timed out after ${timeoutMs} ms reading ${this.path}`);
     if (found.state === 'CLOSED') throw this.#failure ?? closed();
     if (found.value === undefined && found.error !== undefined) throw found.error;
     return this;
@@ -227,9 +227,9 @@ export class NodeValue<T> implements api.Value<T> {
     try {
       return { value: this.#parse(UTF8.decode(data)), revision, error: undefined };
     } catch (cause) {
-      const text = `${this.path}: its data cannot be parsed: ${(cause as Error)?.message ?? cause}`;
+      const text = `failed to parse the data of ${this.path}: ${(cause as Error)?.message ?? cause}`;
       const error = new RollcallError('INVALID_ARGUMENT', text, { cause });
-      this.#host.log.warn({ path: this.path, error }, 'keeping the previous value');
+      this.#host.log.warn({ path: this.path, error }, 'failed to parse the new value; keeping the previous one');
       return { ...this.#told, error };
     }
   }
@@ -259,7 +259,7 @@ export class NodeValue<T> implements api.Value<T> {
   #onEnd(error: RollcallError | undefined): void {
     if (this.#snapshots.value.state === 'CLOSED') return;
     this.#failure = error;
-    if (error !== undefined) this.#host.log.error({ path: this.path, error }, 'value ended');
+    if (error !== undefined) this.#host.log.error({ path: this.path, error }, 'value watch failed');
     this.#question.stop();
     this.#snapshots.close({ ...this.#told, state: 'CLOSED' });
   }

@@ -95,7 +95,7 @@ export function writeBy(by: Author | undefined, writer: ByteWriter): void {
 export function readBy(reader: ByteReader): Author | undefined {
   if (reader.remaining === 0) return undefined;
   const by = { actor: reader.text(TEXT_BYTES_MAX), reason: reader.text(TEXT_BYTES_MAX) };
-  return isNobody(by) ? reader.fail('nobody has a name') : by;
+  return isNobody(by) ? reader.fail('actor and reason are both empty') : by;
 }
 
 function isNobody({ actor, reason }: Author): boolean {
@@ -112,7 +112,7 @@ export function readAuthor(reader: ByteReader): Author | undefined {
   const end = reader.offset + length;
   const actor = reader.text(WHO_BYTES_MAX);
   const rest = end - reader.offset;
-  if (rest < 0 || rest > TEXT_BYTES_MAX) reader.fail('author of another length');
+  if (rest < 0 || rest > TEXT_BYTES_MAX) reader.fail('invalid author length');
   return { actor, reason: reader.rawText(rest) };
 }
 

@@ -122,7 +122,7 @@ export const SPANS = {
 export const SHARE = 'a number from 0 to 100 with at most two decimals';
 
 /** Describes a valid subset size, for error messages. */
-export const WHOLE = `a whole number from 0 to ${COUNT_MAX}`;
+export const WHOLE = `an integer from 0 to ${COUNT_MAX}`;
 
 type Problem = (value: string) => string | undefined;
 
@@ -140,10 +140,10 @@ const FIELDS: ReadonlyMap<string, Problem> = new Map([
   ['failover', failoverProblem],
   [SUSPECT_TIMEOUT, numberIn(SUSPECT_TIMEOUT_SPAN)],
   ['subset', (value) => (value === '0' || isCount(value) ? undefined : WHOLE)],
-  [EXPECTED, (value) => (isCount(value) ? undefined : `a whole number from 1 to ${COUNT_MAX}`)],
+  [EXPECTED, (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`)],
   [
     SPLIT[0],
-    (value) => (/^[^=]+=./s.test(value) ? undefined : 'a tag and its value, as version=8'),
+    (value) => (/^[^=]+=./s.test(value) ? undefined : 'a tag and its value, such as version=8'),
   ],
   [SPLIT[1], (value) => (isShare(value) ? undefined : SHARE)],
   [
@@ -151,11 +151,11 @@ const FIELDS: ReadonlyMap<string, Problem> = new Map([
     ({ length }) =>
       length > 0 && length <= SEED_LENGTH_MAX
         ? undefined
-        : `a text of 1 to ${SEED_LENGTH_MAX} characters`,
+        : `a string of 1 to ${SEED_LENGTH_MAX} characters`,
   ],
   ...Object.entries(ROLLOUT_FIELDS).map(([name, form]): [string, Problem] => [
     name,
-    (value) => (form.test(value) ? undefined : 'as `rollcall rollout` sets it'),
+    (value) => (form.test(value) ? undefined : 'in the format that `rollcall rollout` writes'),
   ]),
 ]);
 
@@ -168,7 +168,7 @@ export const FIELD_NAMES: readonly string[] = [...FIELDS.keys()];
 export function policyProblem(name: string): string | undefined {
   if (name === '' || SERVICE_POLICIES.includes(name)) return undefined;
   const near = describeNear(nearNames(name, SERVICE_POLICIES));
-  return `there is no policy ${name}${near || `: it is one of ${SERVICE_POLICIES.join(', ')}`}`;
+  return `unknown policy ${name}${near || `: must be one of ${SERVICE_POLICIES.join(', ')}`}`;
 }
 
 /**
@@ -183,7 +183,7 @@ export function fieldProblem(name: string, value: string): string | undefined {
     return found && `field ${name} must be ${found}, not "${value}"`;
   }
   const near = describeNear(nearNames(name, FIELD_NAMES));
-  return `there is no field ${name}${near || `; one of your own begins with ${OWN}, as ${OWN}${name}`}`;
+  return `unknown field ${name}${near || `; custom fields must start with ${OWN}, such as ${OWN}${name}`}`;
 }
 
 /** Returns the expected instance count, or 0 if the field is unset or malformed. */
@@ -229,5 +229,5 @@ function isSwitch(value: string): string | undefined {
 function failoverProblem(value: string): string | undefined {
   const roles = value.split(',');
   const isFit = roles.length <= ROLES_MAX && roles.every((role) => role.trim() !== '');
-  return isFit ? undefined : `place, ${OFF}, or at most ${ROLES_MAX} roles as in primary,replica`;
+  return isFit ? undefined : `place, ${OFF}, or a list of at most ${ROLES_MAX} roles such as primary,replica`;
 }

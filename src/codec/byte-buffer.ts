@@ -206,7 +206,7 @@ export class ByteReader {
   /** Reads a boolean. Only 0 and 1 are accepted, so that each value has exactly one encoding. */
   bool(): boolean {
     const value = this.u8();
-    if (value > 1) this.fail('boolean neither 0 nor 1');
+    if (value > 1) this.fail('boolean is neither 0 nor 1');
     return value === 1;
   }
 
@@ -232,7 +232,7 @@ export class ByteReader {
       const byte = bytes[at++]!;
       value |= (byte & 0x7f) << shift;
       if (byte >= 0x80) continue;
-      if (byte === 0) this.fail('varint with a needless byte');
+      if (byte === 0) this.fail('non-canonical varint');
       this.#offset = at;
       return value;
     }
@@ -246,7 +246,7 @@ export class ByteReader {
       const byte = this.u8();
       value += (byte & 0x7f) * scale;
       if (byte >= 0x80) continue;
-      if (byte === 0) this.fail('varint with a needless byte');
+      if (byte === 0) this.fail('non-canonical varint');
       if (value > Number.MAX_SAFE_INTEGER) break;
       return value;
     }
@@ -329,7 +329,7 @@ export class ByteReader {
 
   #advance(length: number): number {
     const start = this.#offset;
-    if (length > this.#end - start) this.fail('input ends too early');
+    if (length > this.#end - start) this.fail('unexpected end of input');
     this.#offset = start + length;
     return start;
   }

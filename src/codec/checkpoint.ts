@@ -61,13 +61,13 @@ const HEAD = layout<BackupHead>({
   cluster: TEXT,
   history: {
     write: (writer, history) => writer.text(historyToken(history)),
-    read: (reader) => parseHistory(reader.text(256)) ?? reader.fail('no history'),
+    read: (reader) => parseHistory(reader.text(256)) ?? reader.fail('invalid cluster epoch'),
   },
   member: TEXT,
   takenMs: COUNT,
   meta: {
     write: (writer, meta) => writer.block(encodeCheckpointMeta(meta)),
-    read: (reader) => decodeCheckpointMeta(reader.block()) ?? reader.fail('no state'),
+    read: (reader) => decodeCheckpointMeta(reader.block()) ?? reader.fail('invalid checkpoint metadata'),
   },
 });
 

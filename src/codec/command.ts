@@ -114,7 +114,7 @@ function readCommand(bytes: Uint8Array): Command {
   reader.expectEnd();
   const problem = bodyProblem(body);
   if (problem !== undefined) reader.fail(problem);
-  if (versionRaised(body, bytes[0]!) !== bytes[0]) reader.fail('raised unseen');
+  if (versionRaised(body, bytes[0]!) !== bytes[0]) reader.fail('version upgrade is not reflected in the entry header');
   if (body.kind === 'refuse') return { envelope, body, bodyHash: body.bodyHash };
   // A request without a sequence number is never deduplicated, so skip the hash, which takes
   // milliseconds per megabyte.
@@ -140,9 +140,9 @@ export function peekEnvelope(bytes: Uint8Array): Envelope | undefined {
  * malformed input.
  */
 function readEnvelope(reader: ByteReader): Envelope {
-  if (reader.u8() === 0) reader.fail('written under no version');
+  if (reader.u8() === 0) reader.fail('missing cluster version');
   const kindByte = reader.u8();
-  const kind = COMMAND_KINDS[kindByte & KIND_MASK] ?? reader.fail('unknown kind of command');
+  const kind = COMMAND_KINDS[kindByte & KIND_MASK] ?? reader.fail('unknown command kind');
   const origin = readOrigin(reader);
   const session = asSessionId(reader.varint());
   const epoch = reader.varint();
@@ -159,7 +159,7 @@ function readEnvelope(reader: ByteReader): Envelope {
 
 function readNamespace(reader: ByteReader): string {
   const namespace = reader.text(TEXT_BYTES_MAX);
-  return namespaceProblem(namespace) === undefined ? namespace : reader.fail('no namespace');
+  return namespaceProblem(namespace) === undefined ? namespace : reader.fail('invalid namespace');
 }
 
 function readOrigin(reader: ByteReader): Origin {

@@ -95,7 +95,7 @@ export const NAMESPACE: Field<string> = {
   ...TEXT,
   problem: (value) =>
     value === DEFAULT_NAMESPACE
-      ? 'the default namespace is neither created nor removed'
+      ? 'the default namespace cannot be created or removed'
       : namespaceProblem(value),
 };
 
@@ -109,7 +109,7 @@ export const PORT: Field<number> = {
   problem: (value) =>
     Number.isInteger(value) && value >= 0 && value <= PORT_MAX
       ? undefined
-      : `port must be a whole number from 0 to ${PORT_MAX}, got ${value}`,
+      : `port must be an integer from 0 to ${PORT_MAX}, got ${value}`,
 };
 
 /** Creates a codec for a size-limited byte field. `label` names the field in error messages. */
@@ -174,24 +174,24 @@ export const IDENTITIES: Field<readonly string[]> = {
 export function oneOf<Value extends string>(...values: readonly Value[]): Field<Value> {
   return {
     write: (writer, value) => writer.u8(values.indexOf(value)),
-    read: (reader) => values[reader.u8()] ?? reader.fail(`none of ${values}`),
+    read: (reader) => values[reader.u8()] ?? reader.fail(`expected one of ${values}`),
   };
 }
 
 export function aclProblem(acl: readonly AclEntry[]): string | undefined {
   if (acl.length > ACL_ENTRIES_MAX)
-    return `too large: access list of ${acl.length} entries, ${ACL_ENTRIES_MAX} is the limit`;
+    return `too large: ACL has ${acl.length} entries, ${ACL_ENTRIES_MAX} is the limit`;
   for (const { scheme, id, permissions } of acl) {
     const problem = textProblem('scheme', scheme) ?? textProblem('id', id);
     if (problem !== undefined) return problem;
     if (scheme === '' || scheme.includes(':'))
-      return `access list: the scheme must be a word without a colon, got "${scheme}"`;
+      return `ACL: the scheme must be non-empty and contain no colon, got "${scheme}"`;
     if (scheme === 'world' && id !== 'anyone')
-      return `access list: the id of scheme world must be anyone, got "${id}"`;
+      return `ACL: the id for scheme world must be anyone, got "${id}"`;
     if (scheme === 'ip' && parseIpRange(id) === undefined)
-      return `access list: the id of scheme ip must be an address or a range such as 10.0.0.0/8, got "${id}"`;
+      return `ACL: the id for scheme ip must be an address or a range such as 10.0.0.0/8, got "${id}"`;
     if (!Number.isInteger(permissions) || permissions < 0 || permissions > PERMISSIONS_ALL) {
-      return `access list: permissions must be a whole number from 0 to ${PERMISSIONS_ALL}, got ${permissions}`;
+      return `ACL: permissions must be an integer from 0 to ${PERMISSIONS_ALL}, got ${permissions}`;
     }
   }
   return undefined;
@@ -199,13 +199,13 @@ export function aclProblem(acl: readonly AclEntry[]): string | undefined {
 
 export function versionProblem(version: number): string | undefined {
   if (Number.isInteger(version) && version >= -1 && version <= NODE_VERSION_MAX) return undefined;
-  return `version must be a whole number from 0, or -1 for any, got ${version}`;
+  return `version must be a non-negative integer, or -1 for any version, got ${version}`;
 }
 
 export function countProblem(name: string, value: number): string | undefined {
   return Number.isSafeInteger(value) && value >= 0
     ? undefined
-    : `${name} must be a whole number from 0, got ${value}`;
+    : `${name} must be a non-negative integer, got ${value}`;
 }
 
 export function sizeProblem(name: string, size: number, max: number): string | undefined {

@@ -22,7 +22,7 @@ export function parseGrant(text: string): Grant | string {
   const verb = VERBS.find((known) => known === word);
   if (verb === undefined) return `"${text}" must begin with one of ${VERBS.join(', ')}`;
   if (place === undefined || rest.length > 0)
-    return `"${text}" must name one place: a path, a service, or * for all services`;
+    return `"${text}" must name exactly one resource: a path, a service, or * for all services`;
   const found = placeOf(place);
   return typeof found === 'string' ? `"${text}": ${found}` : { verb, ...found };
 }

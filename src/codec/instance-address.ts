@@ -27,7 +27,7 @@ const HOST_LENGTH_MAX = 253;
 
 export function addressProblem(address: string): string | undefined {
   if (address.length > HOST_LENGTH_MAX)
-    return `address: a host name has ${HOST_LENGTH_MAX} characters at most, not ${address.length}`;
+    return `address: a host name must have at most ${HOST_LENGTH_MAX} characters, got ${address.length}`;
   const problem = hostProblem(address);
   return problem === undefined ? undefined : `address "${address.toWellFormed()}": ${problem}`;
 }
@@ -42,33 +42,33 @@ function hostProblem(host: string): string | undefined {
   if (PLAIN_NAME.test(host)) return undefined;
   const ip = parseIp(host);
   if (ip !== undefined) return ipProblem(ip);
-  if (host === '') return 'it is empty; leave it out to have one chosen';
-  if (host.includes('://')) return 'write the host alone; the protocol is a field of its own';
+  if (host === '') return 'must not be empty; omit it to detect the address automatically';
+  if (host.includes('://')) return 'specify only the host; the protocol is a separate field';
   const [, inBrackets] = /^\[(.*)\](?::\d+)?$/.exec(host) ?? [];
-  if (inBrackets !== undefined) return `write an IPv6 address without brackets: ${inBrackets}`;
-  if (host.includes('%')) return 'a zone means nothing to others; write an address without one';
+  if (inBrackets !== undefined) return `specify an IPv6 address without brackets: ${inBrackets}`;
+  if (host.includes('%')) return 'an IPv6 zone id is only valid locally; specify an address without one';
   const [, before] = /^([^:]+):\d+$/.exec(host) ?? [];
   if (before !== undefined)
-    return `write the host alone: ${before}; the port is a field of its own`;
-  if (NOT_IN_HOST.test(host)) return 'write a host name, or an IP address';
+    return `specify only the host: ${before}; the port is a separate field`;
+  if (NOT_IN_HOST.test(host)) return 'must be a host name or an IP address';
   // URL parsers treat a host whose last label is numeric as an IPv4 address, regardless of the
   // other labels.
-  return /(^|\.)(\d+|0x[0-9a-f]*)\.?$/i.test(host) ? 'it is no IPv4 address' : undefined;
+  return /(^|\.)(\d+|0x[0-9a-f]*)\.?$/i.test(host) ? 'not a valid IPv4 address' : undefined;
 }
 
 function ipProblem(ip: IpAddress): string | undefined {
-  if (isWildcard(ip)) return 'it stands for every address of a machine; write one of them';
-  if (isLinkLocal(ip)) return 'it is of one link and needs a zone; write an address without one';
+  if (isWildcard(ip)) return 'callers cannot connect to a wildcard address; specify one address of the machine';
+  if (isLinkLocal(ip)) return 'a link-local address needs a zone id; specify a routable address';
   return undefined;
 }
 
 export function protocolProblem(protocol: string): string | undefined {
   if (PROTOCOL.test(protocol)) return undefined;
-  if (protocol === '') return 'protocol: it is empty; leave it out for http';
-  return `protocol "${protocol.toWellFormed()}": write its name alone, as in http`;
+  if (protocol === '') return 'protocol: must not be empty; omit it to use http';
+  return `protocol "${protocol.toWellFormed()}": specify only the scheme name, such as http`;
 }
 
 export function basePathProblem(basePath: string): string | undefined {
   if (!NOT_IN_PATH.test(basePath)) return undefined;
-  return `base path "${basePath.toWellFormed()}": write a path alone, as in /api`;
+  return `base path "${basePath.toWellFormed()}": specify only a path, such as /api`;
 }

@@ -12,15 +12,15 @@ import { textProblem } from './fields.js';
 const PUBLIC_KINDS: readonly unknown[] = ['RSA', 'EC', 'OKP'];
 
 export function issuerProblem({ issuer, audience, keys }: IssuerRule): string | undefined {
-  if (issuer === '') return 'an issuer must be named as its tokens name it (iss)';
+  if (issuer === '') return 'the issuer is required and must match the iss claim of its tokens';
   if (audience === '')
-    return 'an audience is missing (aud): without it, tokens made for other programs would be good here';
+    return 'the audience (aud) is required: without it, tokens issued for other applications would be accepted';
   const problem = textProblem('the issuer', issuer) ?? textProblem('the audience', audience);
   if (problem !== undefined) return problem;
   if (hasKeys(keys)) return keySetProblem(keys);
   const urlProblem = keysUrlProblem(keys === '' ? issuer : keys);
   if (urlProblem === undefined || keys !== '') return urlProblem;
-  return `${urlProblem}; or say where its keys are`;
+  return `${urlProblem}; or specify the issuer's keys explicitly`;
 }
 
 /** Returns whether the value is an inline JWKS document rather than a URL. */
@@ -36,7 +36,7 @@ export function keysUrlProblem(url: string): string | undefined {
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   const isSafe =
     parsed?.protocol === 'https:' || (parsed?.protocol === 'http:' && isLoopback(parsed.hostname));
-  return isSafe ? textProblem('the URL', url) : `keys are read from https://…, not from "${url}"`;
+  return isSafe ? textProblem('the URL', url) : `keys must be fetched from an https:// URL, got "${url}"`;
 }
 
 function keySetProblem(text: string): string | undefined {
@@ -45,9 +45,9 @@ function keySetProblem(text: string): string | undefined {
   const keys = keysIn(text);
   if (keys === undefined) return 'the keys must be a JSON Web Key Set: {"keys": […]}';
   if (!keys.every((key) => PUBLIC_KINDS.includes(key.kty)))
-    return 'a key set may hold RSA, EC and OKP keys only: others are secrets';
+    return 'a key set may contain only RSA, EC and OKP keys: other key types are shared secrets';
   return keys.some((key) => 'd' in key)
-    ? 'the key set holds a private key, with which anybody could make tokens: give the public ones'
+    ? 'the key set contains a private key, which would allow forging tokens: provide only the public keys'
     : undefined;
 }
 

@@ -24,5 +24,5 @@ export const LEAVE_REASONS: Readonly<Record<Cause, LeaveReason>> = {
 export const DECISIONS: Readonly<Partial<Record<string, string>>> = {
   client: 'a client deleted it',
   operator: 'an operator removed it',
-  revoke: 'an operator ended its session',
+  revoke: 'an operator revoked its session',
 };

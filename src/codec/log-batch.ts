@@ -71,13 +71,13 @@ export function decodeRun(reader: ByteReader): Run | undefined {
 }
 
 export function readRun(reader: ByteReader): Run {
-  const kind = KINDS[reader.u8()] ?? reader.fail('unknown kind of run');
+  const kind = KINDS[reader.u8()] ?? reader.fail('unknown log batch kind');
   const term = asTerm(reader.varint());
   const first = asIndex(reader.varint());
   const time = reader.varint();
   const count = reader.count();
-  if (term === 0 || first === 0 || count === 0) reader.fail('run without term, index or entry');
-  if (!Number.isSafeInteger(first + count)) reader.fail('run past the last index');
+  if (term === 0 || first === 0 || count === 0) reader.fail('log batch has a zero term, index or entry count');
+  if (!Number.isSafeInteger(first + count)) reader.fail('log batch exceeds the maximum index');
   const offsets = readOffsets(reader, count);
   const run = { kind, term, first, time, count, offsets, bytes: reader.raw(offsets[count]!) };
   checkKind(run, reader);
@@ -89,7 +89,7 @@ export function readOffsets(reader: ByteReader, count: number): Uint32Array {
   let end = 0;
   for (let i = 1; i <= count; i++) {
     end += reader.varint();
-    if (end > reader.remaining) reader.fail('run is cut short');
+    if (end > reader.remaining) reader.fail('log batch is truncated');
     offsets[i] = end;
   }
   return offsets;
@@ -97,10 +97,10 @@ export function readOffsets(reader: ByteReader, count: number): Uint32Array {
 
 function checkKind(run: Run, reader: ByteReader): void {
   if (run.kind === 'command') return;
-  if (run.count !== 1) reader.fail('no-ops and configurations stand alone');
+  if (run.count !== 1) reader.fail('a no-op or configuration batch must have exactly one entry');
   if (run.kind === 'noop' && run.bytes.length > 0) reader.fail('no-op with a payload');
   if (run.kind === 'configuration' && decodeConfiguration(run.bytes) === undefined) {
-    reader.fail('configuration run without a configuration');
+    reader.fail('configuration batch contains no valid configuration');
   }
 }
 
@@ -142,7 +142,7 @@ function readConfiguration(reader: ByteReader): Configuration {
   const voters = readMembers(voterCount, reader);
   const learners = readMembers(reader.varint(), reader);
   const ids = [...voters, ...learners].map(({ id }) => id);
-  if (new Set(ids).size !== ids.length) reader.fail('member named twice');
+  if (new Set(ids).size !== ids.length) reader.fail('duplicate member id');
   const removed = reader.texts(MEMBER_TEXT_BYTES_MAX).map(asMemberId);
   const barred = reader.texts(MEMBER_TEXT_BYTES_MAX);
   const target = reader.varint();

@@ -68,7 +68,7 @@ export function readRequest(reader: ByteReader): MembershipRequest {
     return { action: other[0], ...other[2].read(reader) } as MembershipRequest;
   if (place !== BY) reader.fail('unknown membership request');
   const by = OPERATOR.read(reader);
-  const action = MEMBER_ACTIONS[reader.u8()] ?? reader.fail('unknown act on a member');
+  const action = MEMBER_ACTIONS[reader.u8()] ?? reader.fail('unknown member action');
   return { action, name: SAID.read(reader), isDryRun: reader.bool(), by };
 }
 

@@ -86,7 +86,7 @@ export type StatDraft = { -readonly [Name in keyof NodeStat]: NodeStat[Name] };
 /** Reads the node kind and the null data flag. */
 function readKind(value: ByteReader): readonly [NodeStat['kind'], boolean] {
   const byte = value.u8();
-  const kind = NODE_KINDS[byte & ~NULL_DATA_FLAG] ?? value.fail('unknown kind of node');
+  const kind = NODE_KINDS[byte & ~NULL_DATA_FLAG] ?? value.fail('unknown node kind');
   return [kind, byte >= NULL_DATA_FLAG];
 }
 
@@ -155,7 +155,7 @@ export function readValueTies(value: ByteReader): Omit<NodeTies, 'path'> {
 
 function readPath(key: ByteReader): string {
   const path = key.rawText(key.remaining);
-  return fullPathProblem(path) === undefined ? path : key.fail('row of no path');
+  return fullPathProblem(path) === undefined ? path : key.fail('invalid path in node row');
 }
 
 /** Reads a node row, starting after the format byte. Throws `DecodeError` on malformed input. */

@@ -176,7 +176,7 @@ function readCreate(path: string, reader: ByteReader): Create {
 }
 
 export function readNodeKind(reader: ByteReader): NodeKind {
-  return NODE_KINDS[reader.u8()] ?? reader.fail('unknown kind of node');
+  return NODE_KINDS[reader.u8()] ?? reader.fail('unknown node kind');
 }
 
 const OPEN_ACL: readonly AclEntry[] = [];
@@ -184,7 +184,7 @@ const OPEN_ACL: readonly AclEntry[] = [];
 export function readAcl(reader: ByteReader): readonly AclEntry[] {
   const count = reader.count(3);
   if (count === 0) return OPEN_ACL;
-  if (count > ACL_ENTRIES_MAX) reader.fail('access list too long');
+  if (count > ACL_ENTRIES_MAX) reader.fail('ACL too long');
   const acl: AclEntry[] = [];
   for (let i = 0; i < count; i++) {
     const scheme = reader.text(TEXT_BYTES_MAX);
@@ -198,7 +198,7 @@ export function readTransact(reader: ByteReader): Transact {
   for (let left = readOperationCount(reader); left > 0; left--) guards.push(readGuard(reader));
   const operations: TransactOperation[] = [];
   for (let left = readOperationCount(reader); left > 0; left--) {
-    const kind = OPERATION_KINDS[reader.u8()] ?? reader.fail('not an operation');
+    const kind = OPERATION_KINDS[reader.u8()] ?? reader.fail('unknown operation kind');
     operations.push(readOperation(kind, reader));
   }
   const by = readBy(reader);

@@ -74,7 +74,7 @@ function readHistory(reader: ByteReader, lineage: string): History | undefined {
   const generation = reader.varint();
   const mark = TEXT.read(reader);
   if (lineage === '') return undefined;
-  return historyFrom(lineage, generation, mark) ?? reader.fail('hello of no history');
+  return historyFrom(lineage, generation, mark) ?? reader.fail('hello has an invalid cluster epoch');
 }
 
 const MEMBER_ID = text(64);
@@ -197,8 +197,8 @@ function checkRuns({ prevIndex, runs }: Append, reader: ByteReader): void {
   let next = prevIndex + 1;
   let lastTerm = 0;
   for (const { first, term, count } of runs) {
-    if (first !== next) reader.fail('runs with a gap');
-    if (term < lastTerm) reader.fail('terms fall');
+    if (first !== next) reader.fail('gap between log batches');
+    if (term < lastTerm) reader.fail('log batch terms decrease');
     next += count;
     lastTerm = term;
   }
@@ -254,7 +254,7 @@ const PEER_MESSAGE = layouts<'type', PeerMessage>('type', {
       ...TEXT,
       read: (reader) => {
         const digest = TEXT.read(reader);
-        return /^[0-9a-f]{16}$/.test(digest) ? digest : reader.fail('not a digest');
+        return /^[0-9a-f]{16}$/.test(digest) ? digest : reader.fail('invalid digest');
       },
     },
   },

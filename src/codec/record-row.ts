@@ -219,10 +219,10 @@ function rowProblem(row: RecordRow, key: Uint8Array): string | undefined {
       return fullPathProblem(row.path);
     case 'suspect':
       return (
-        fullPathProblem(row.path) ?? (isInstancePath(row.path) ? undefined : 'not an instance')
+        fullPathProblem(row.path) ?? (isInstancePath(row.path) ? undefined : 'path is not an instance path')
       );
     case 'rule':
-      return RULE_KINDS[key[0]!] === row.rule.kind ? undefined : 'rule of another kind';
+      return RULE_KINDS[key[0]!] === row.rule.kind ? undefined : 'rule kind does not match the row key';
     default:
       return undefined;
   }

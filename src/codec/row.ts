@@ -247,7 +247,7 @@ function decodeWhole<T>(row: Row, read: (key: ByteReader, value: ByteReader) => 
  * version instead.
  */
 function expectFormat(value: ByteReader): void {
-  if (value.u8() !== ROW_FORMAT) value.fail('unknown format of row');
+  if (value.u8() !== ROW_FORMAT) value.fail('unknown row format');
 }
 
 function readRow(key: ByteReader, value: ByteReader): StateRow {
@@ -326,7 +326,7 @@ function readSessionRow(key: ByteReader, value: ByteReader): SessionRow {
 function readNamespace(value: ByteReader): string {
   const namespace = value.text();
   const isNone = namespace !== '' && namespaceProblem(namespace) !== undefined;
-  return isNone ? value.fail('no namespace') : namespace;
+  return isNone ? value.fail('invalid namespace') : namespace;
 }
 
 function readWindow(value: ByteReader): StoredOutcome[] {
@@ -366,12 +366,12 @@ function readPastRow(key: ByteReader, value: ByteReader): PastRow {
   const revision = asRevision(readBigEndian(key));
   const ordinal = readBigEndian(key);
   const path = value.text();
-  if (fullPathProblem(path) !== undefined) value.fail('past of no path');
+  if (fullPathProblem(path) !== undefined) value.fail('invalid path in value history row');
   const time = value.varint();
   const isDeleted = value.bool();
-  const by = readAuthor(value) ?? value.fail('ended by no author');
+  const by = readAuthor(value) ?? value.fail('value history row has no author');
   const node = value.raw(value.remaining);
-  if (dataLengthIn(node) === undefined) value.fail('no row of a node');
+  if (dataLengthIn(node) === undefined) value.fail('value history row contains an invalid node row');
   return { table: 'past', path, revision, ordinal, time, isDeleted, by, node };
 }
 

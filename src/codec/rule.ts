@@ -61,7 +61,7 @@ const TOKEN: Field<TokenRule> = {
   read: (reader) => {
     const token = { kind: 'token', roles: TEXTS.read(reader), ...SECRET.read(reader) } as const;
     const flags = reader.u8();
-    if (flags > (HAS_FORMER | HAS_TTL | HAS_RESET)) reader.fail('unknown fields of a token');
+    if (flags > (HAS_FORMER | HAS_TTL | HAS_RESET)) reader.fail('unknown token flags');
     return {
       ...token,
       ...((flags & HAS_FORMER) !== 0 && { former: SECRET.read(reader) }),
@@ -92,31 +92,31 @@ export const RULE_NAME: Field<string> = {
 function ruleNameProblem(kind: RuleKind, name: string): string | undefined {
   switch (kind) {
     case 'mode':
-      return name === '' ? undefined : 'the mode of access has no name';
+      return name === '' ? undefined : 'the access mode rule must not have a name';
     case 'holder':
       return holderProblem(name);
     default: {
       if (kind === 'token' && name === OWNER_TOKEN)
-        return `a token called ${OWNER_TOKEN} lies in the data directory of each member: choose another name`;
+        return `the token name ${OWNER_TOKEN} is reserved for the token in each member's data directory: choose another name`;
       if (kind === 'role' && serviceOfRole(name) !== undefined)
-        return `the role "${name}" is built in, as are all named service:NAME: choose another name`;
+        return `the role "${name}" is built in, like every role named service:NAME: choose another name`;
       if (kind === 'issuer' && name.includes(':'))
-        return `the name of an issuer stands before a colon in "jwt:NAME:SUBJECT": leave out the one in "${name}"`;
+        return `an issuer name must not contain a colon, which is the separator in "jwt:NAME:SUBJECT"; got "${name}"`;
       const problem = nameProblem(name);
-      return problem === undefined ? undefined : `the name of a ${kind}: ${problem}`;
+      return problem === undefined ? undefined : `invalid ${kind} name: ${problem}`;
     }
   }
 }
 
 function holderProblem(name: string): string | undefined {
-  if (CONTROL.test(name)) return 'an identity must not hold control characters';
+  if (CONTROL.test(name)) return 'an identity must not contain control characters';
   const isRange = name.startsWith('ip:');
   if (isRange && parseIpRange(name.slice('ip:'.length)) === undefined)
     return `"${name}" must be an address or a range such as ip:10.0.0.0/8`;
   if (name.startsWith('digest:') && !USER.test(name))
-    return `"${name}" must be digest:USER:HASH, with the hash of the password: anybody can take the name of a user`;
+    return `"${name}" must be digest:USER:HASH, including the password hash, because any client can claim a user name`;
   if (name !== ANYBODY && name.indexOf(':') < 1)
-    return `"${name}" is not an identity: write ${ANYBODY}, cert:NAME, token:NAME, or another scheme with its id`;
+    return `"${name}" is not a valid identity: use ${ANYBODY}, cert:NAME, token:NAME or another SCHEME:ID`;
   return textProblem('the identity', name);
 }
 
@@ -144,7 +144,7 @@ function rolesProblem(roles: readonly string[]): string | undefined {
   const wrong = roles.find((role) => nameProblem(role) !== undefined);
   return (
     listProblem('roles', roles) ??
-    (wrong && `"${wrong}" is no name of a role`) ??
+    (wrong && `"${wrong}" is not a valid role name`) ??
     roles.map(validateServiceRole).find(isText)
   );
 }
@@ -161,13 +161,13 @@ function validateServiceRole(role: string): string | undefined {
 }
 
 function tokenProblem({ hash, expiresAt, ttlMs, former }: TokenRule): string | undefined {
-  if (!HASH.test(hash)) return 'the hash of a token must be SHA-256 in 64 hex digits';
+  if (!HASH.test(hash)) return 'the token hash must be a SHA-256 hash of 64 hex digits';
   if (former !== undefined && former.hash !== '')
-    return 'a token cannot name the hash of the former one: the cluster knows it';
+    return 'a token must not specify the hash of its previous secret: the cluster fills it in';
   return (
-    countProblem('the end of a token', expiresAt) ??
-    countProblem('the TTL of a token', ttlMs ?? 0) ??
-    countProblem('the end of the former token', former?.expiresAt ?? 0)
+    countProblem('the token expiry time', expiresAt) ??
+    countProblem('the token TTL', ttlMs ?? 0) ??
+    countProblem('the expiry time of the previous token secret', former?.expiresAt ?? 0)
   );
 }
 

@@ -44,20 +44,20 @@ export function decodeSettings(data: Uint8Array): ServiceSettings | undefined {
 export function settingsProblem(settings: ServiceSettings): string | undefined {
   const { policy, minimumHealthy, fields } = settings;
   if (byteLength(policy) > NAME_BYTES_MAX) return `policy is longer than ${NAME_BYTES_MAX} bytes`;
-  if (!isPercent(minimumHealthy)) return 'minimum healthy must be a whole number from 0 to 100';
+  if (!isPercent(minimumHealthy)) return 'minimum healthy must be an integer from 0 to 100';
   const unknown = policyProblem(policy);
   if (unknown !== undefined) return unknown;
   if (KEYED_POLICIES.includes(policy) && (fields.subset ?? '0') !== '0')
-    return `policy ${policy} needs all instances, and field subset leaves some out: set one of them`;
+    return `policy ${policy} needs all instances, but field subset excludes some: set only one of the two`;
   const missing = SPLIT.filter((name) => fields[name] === undefined);
   if (missing.length > 0 && missing.length < SPLIT.length)
-    return `a split has the fields ${SPLIT.join(', ')}, and ${missing.join(', ')} is missing`;
+    return `a traffic split requires the fields ${SPLIT.join(', ')}; missing: ${missing.join(', ')}`;
   const keys = Object.keys(fields);
   if (keys.length > SETTINGS_FIELDS_MAX)
     return `too large: more than ${SETTINGS_FIELDS_MAX} fields`;
   for (const key of keys) {
-    if (key === '' || key === '__proto__') return `"${key}" cannot be used as the name of a field`;
-    if (byteLength(key) > TEXT_BYTES_MAX) return `a field's name exceeds ${TEXT_BYTES_MAX} bytes`;
+    if (key === '' || key === '__proto__') return `"${key}" is not a valid field name`;
+    if (byteLength(key) > TEXT_BYTES_MAX) return `a field name exceeds ${TEXT_BYTES_MAX} bytes`;
     const problem = fieldProblem(key, fields[key]!);
     if (problem !== undefined) return problem;
   }

@@ -80,7 +80,7 @@ export function layouts<Tag extends string, Body extends Readonly<Record<Tag, st
     read: (reader: ByteReader, allowed: readonly Body[Tag][] = kinds): Body => {
       const place = reader.u8();
       const kind = kinds[place];
-      if (kind === undefined || !allowed.includes(kind)) return reader.fail(`none of ${allowed}`);
+      if (kind === undefined || !allowed.includes(kind)) return reader.fail(`expected one of ${allowed}`);
       return fields[place]!.read(reader);
     },
   };

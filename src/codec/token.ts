@@ -29,5 +29,5 @@ export function tokenProblem(text: string): string | undefined {
   const at = text.search(FOREIGN);
   if (at < 0) return undefined;
   const code = text.codePointAt(at)!.toString(16).toUpperCase().padStart(4, '0');
-  return `character ${at + 1} is U+${code}, which no token can have`;
+  return `character ${at + 1} is U+${code}, which is not allowed in a token`;
 }

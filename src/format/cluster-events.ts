@@ -272,7 +272,7 @@ export function describeSpan(ms: number): string {
 }
 
 function describeAct({ act }: ActEvent): string {
-  const by = act.actor === '' ? 'by the members themselves' : `by ${act.actor}`;
+  const by = act.actor === '' ? 'by the cluster' : `by ${act.actor}`;
   const why = act.reason === '' ? '' : `"${act.reason}"`;
   return [subjectOf(act), by, why].filter((part) => part !== '').join(' ');
 }
@@ -283,11 +283,11 @@ export function subjectOf({ action, subject }: Pick<AuditView, 'action' | 'subje
 }
 
 function describeLeader({ leader, term, leaderlessMs, members }: ToldLeader): string {
-  if (leader === '') return 'there has been no leader since';
+  if (leader === '') return 'no leader since then';
   const without =
     leaderlessMs > 0 ? `, after ${describeDuration(leaderlessMs)} without a leader` : '';
   const by = members === undefined ? '' : `${members.join(', ')}: `;
-  return `${by}${leader} leads, term ${term}${without}`;
+  return `${by}${leader} is leader, term ${term}${without}`;
 }
 
 function describeCrowd(crowd: ToldCrowd): string {

@@ -33,8 +33,8 @@ export function describeStates(summary: StateCounts): string {
 export function describeRollout({ split, state, steps, reason }: Rollout): string {
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
-  if (state === 'returned') return `nobody gets ${name} any more: ${reason}`;
-  const said = `${name} has ${weight} % of the users`;
+  if (state === 'returned') return `${name} was rolled back: ${reason}`;
+  const said = `${name} receives ${weight} % of the traffic`;
   if (state === 'done') return `${said}, and all steps are done`;
   const next = steps.filter((step) => step > weight).map((step) => `${step} %`);
   const then = next.length === 0 ? 'this is the last step' : `then ${next.join(', ')}`;

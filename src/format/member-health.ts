@@ -143,17 +143,17 @@ export function describeFailures(
   const isOther = targetVoters > 0 && targetVoters !== voters.length;
   return [
     describeWrites(standing, all),
-    ...(isOther ? [`${voters.length} voters of ${targetVoters} wanted`] : []),
-    ...(learners.length > 0 ? [`${learners.join(', ')} without a vote`] : []),
+    ...(isOther ? [`${voters.length} voters, target ${targetVoters}`] : []),
+    ...(learners.length > 0 ? [`non-voting: ${learners.join(', ')}`] : []),
   ].join('; ');
 }
 
 function describeWrites(standing: Standing, all: readonly MemberView[]): string {
   const voters = votersOf(all);
-  if (isHalfTold(standing, all)) return 'writes work; not enough members have said what may fail';
+  if (isHalfTold(standing, all)) return 'writes are available; too few members responded to determine the failure tolerance';
   if (standing.hasQuorum) return describeSurvival(voters.length, countFollowing(standing, voters));
   const answering = voters.filter((row) => !isAbsent(row)).length;
-  const told = `${answering} of ${voters.length} voters answer${answering === 1 ? 's' : ''}`;
+  const told = `${answering} of ${voters.length} voters respond${answering === 1 ? 's' : ''}`;
   if (!isWithoutQuorum(standing, all)) return `no writes through ${standing.name}: ${told}`;
   return answering < quorumSize(voters.length)
     ? `no writes: ${told}`
@@ -169,20 +169,20 @@ export function describeVersion(
   const text = [[...builds].sort().join(' and '), `cluster version ${clusterVersion}`].join(', ');
   const isKnown = ({ member }: MemberView) => member.maxSupportedVersion > clusterVersion;
   // Worth knowing before an upgrade: an automatic raise silently removes the option to downgrade.
-  const alone = autoUpgrade ? ', and rises by itself' : '';
+  const alone = autoUpgrade ? ', raised automatically' : '';
   if (!views.some(isKnown)) return `${text}${alone}`;
   const behind = views.filter((row) => !isKnown(row)).map(({ member }) => member.name);
   if (behind.length === 0)
     return autoUpgrade
       ? `${text}, about to be raised`
-      : `${text}; all know the next: \`rollcall upgrade\` raises it; no member can go back to an older build then`;
-  return `${text} until these are upgraded too: ${behind.join(', ')}${alone}`;
+      : `${text}; all members support the next version: \`rollcall upgrade\` raises it, after which no member can be downgraded`;
+  return `${text} until these members are upgraded too: ${behind.join(', ')}${alone}`;
 }
 
 /** Describes a member's current role in a word or two. */
 export function describeRole({ member, view }: MemberView): string {
-  if (view === undefined) return isSilent(member) ? 'no answer' : member.role;
-  if (member.role === 'learner' && view.leader !== undefined) return `learns from ${view.leader}`;
+  if (view === undefined) return isSilent(member) ? 'no response' : member.role;
+  if (member.role === 'learner' && view.leader !== undefined) return `learner of ${view.leader}`;
   if (member.role !== 'follower') return member.role;
   return view.leader === undefined ? 'no leader' : `follows ${view.leader}`;
 }
@@ -206,7 +206,7 @@ export function troubleIn(row: MemberView, standing: Standing): Trouble | undefi
   const { member } = row;
   if (isAbsent(row)) return troubleOfAbsent(row, standing);
   if (row.view !== undefined && !follows(row, standing))
-    return { what: 'answers, but does not follow the leader', hint: adviseAstray(member) };
+    return { what: 'responds, but does not follow the leader', hint: adviseAstray(member) };
   if (member.role !== 'quarantined') return undefined;
   return {
     what: 'is in quarantine',
@@ -229,39 +229,38 @@ function troubleOfAbsent(
       'start it with a newer build';
     return { what: 'has stopped', hint };
   }
-  const what = `does not answer ${heardBy}`;
+  const what = `is not responding to ${heardBy}`;
   if (stranger !== undefined) {
     const hint =
-      `a member of another cluster, ${stranger}, runs at ${address}; stop neither before you know which one is in use: ` +
-      `\`rollcall status --endpoints ${address}\` shows the other`;
+      `a member of another cluster, ${stranger}, is running at ${address}; do not stop either until you know which is in use: ` + `\`rollcall status --endpoints ${address}\` shows the other cluster`;
     return { what, hint };
   }
   if (fromHere === 'refused')
     return {
-      what: `${what}, though it runs`,
-      hint: 'it refuses this command, so leave it running; check the network between the members, and its log',
+      what: `${what}, although it is running`,
+      hint: 'it rejected this request, so it is alive: leave it running, and check its log and the network between the members',
     };
   return { what, hint: hasQuorum ? REVIVE : LOOK_FIRST };
 }
 
 const REVIVE =
-  'restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join';
+  'check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join';
 /**
  * The hint for when there is no quorum. The reporting member may itself be partitioned, and the
  * unreachable ones may be working.
  */
 const LOOK_FIRST =
-  'see on its machine whether it runs; start it if it does not, and leave its disk as it is';
+  'check on its machine whether it is running; if not, start it, and leave its data directory untouched';
 
 function adviseAstray({ peerAddress, configuredAddress }: MemberSummary): string {
   if (configuredAddress === '' || peerAddress === configuredAddress) return 'see its log';
-  return `it runs at ${peerAddress}, and the other members expect it at ${configuredAddress}; start it there`;
+  return `it is running at ${peerAddress}, but the other members expect it at ${configuredAddress}; start it at that address`;
 }
 
 export type OpenTo = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
 
 export const PROOF_REMEDY =
-  'give all members certificates or a join secret, one after the other: see "Authenticate members" in docs/operations/clustering.md';
+  'give all members certificates or a join secret, one member at a time: see docs/operations/clustering.md';
 
 /**
  * Returns an issue if a member accepts unauthenticated peers although access rules are enforced for
@@ -273,7 +272,7 @@ export function openPortTrouble(
 ): Trouble | undefined {
   if (accessMode !== 'enforce' || isSilent(member) || !isOpenToStrangers(member.peerAuth))
     return undefined;
-  const what = 'lets anybody join who reaches its peer port, and a member may do everything';
+  const what = 'lets anyone who can reach its peer port join as a member, with full access';
   return { what, hint: PROOF_REMEDY };
 }
 
@@ -288,8 +287,8 @@ export function certificateTrouble(
   if (certificateExpiresAt === 0 || certificateExpiresAt - now > EXPIRY_WARNING_MS)
     return undefined;
   const [end] = new Date(certificateExpiresAt).toISOString().split('T');
-  const what = certificateExpiresAt > now ? `ends on ${end}` : `has ended on ${end}`;
-  const hint = `renew it, as with \`rollcall cert member ${name} --renew\``;
+  const what = certificateExpiresAt > now ? `expires on ${end}` : `expired on ${end}`;
+  const hint = `renew it, for example with \`rollcall cert member ${name} --renew\``;
   return { what: `its certificate ${what}`, hint };
 }
 
@@ -316,8 +315,8 @@ export function whyNotNow(
     if (!isSound(row)) return `${name}: its disk is ${disk}`;
     const isBehind = appliedIndex < committed;
     if (row.view === undefined && (isBehind || silentMs(name) < NOTICED_WITHIN_MS))
-      return `${name} has not answered just now`;
-    if (isBehind) return `${name} is catching up: ${behindOf(row, members)} entries to go`;
+      return `${name} did not respond just now`;
+    if (isBehind) return `${name} is catching up: ${behindOf(row, members)} entries behind`;
   }
   return undefined;
 }

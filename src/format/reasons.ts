@@ -19,29 +19,24 @@ interface Words {
 const WORDS: Readonly<Record<Reason, Words>> = {
   closed: {
     says: (d) =>
-      'it deregistered itself or closed its session: its process was stopped, or the command that ' +
-      `\`rollcall register\` ran has ended${sessionOf(d)}`,
+      'it deregistered itself or closed its session: its process was stopped, or the command run by ' + `\`rollcall register\` exited${sessionOf(d)}`,
     advice: () =>
-      'if that was not intended, look for a deploy, a scale-down or a crash: `rollcall register` says how its command ended',
+      'if that was not intended, look for a deploy, a scale-down or a crash: `rollcall register` reports how its command exited',
   },
   disconnected: {
     says: (d) =>
-      `its connection closed and did not come back within its grace of ` +
-      `${describeDuration(d.graceMs)}${sessionOf(d)}`,
+      `its connection closed and it did not reconnect within its grace period of ` + `${describeDuration(d.graceMs)}${sessionOf(d)}`,
     advice: (d) =>
-      `its process died or was killed: see the log and the exit code of what ran at ${place(d)}; ` +
-      'if it only restarts slowly, use a longer --grace',
+      `its process crashed or was killed: check the log and exit code of the process at ${place(d)}; ` + 'if it is just slow to restart, use a longer --grace',
   },
   expired: {
     says: (d) =>
       wasServedSuspect(d)
         ? 'it had timed out, was served as a suspect, and did not register again'
-        : `its session ${describeSession(d.session)} expired: no sign of life for ` +
+        : `its session ${describeSession(d.session)} expired: no heartbeat for ` +
           `${describeDuration(d.sessionTimeoutMs)}${through(d)}`,
     advice: (d) =>
-      `its process, machine or network was stuck: look at ${place(d)} for long pauses (a ` +
-      'stopped process, garbage collection, a suspended machine) or a broken network; a longer ' +
-      '--session-timeout tolerates longer pauses',
+      `its process, machine or network was stuck: check ${place(d)} for long pauses (a ` + 'stopped process, garbage collection, a suspended machine) or network problems; a longer ' + '--session-timeout tolerates longer pauses',
   },
   deregistered: {
     says: (d) =>
@@ -55,26 +50,25 @@ const WORDS: Readonly<Record<Reason, Words>> = {
   },
   revoked: {
     says: (d) =>
-      `${d.actor || 'an operator'} ended its session ${describeSession(d.session)}${because(d)}`,
+      `${d.actor || 'an operator'} revoked its session ${describeSession(d.session)}${because(d)}`,
     advice: (d) =>
-      `ask ${d.actor || 'whoever operates the cluster'}; see also \`rollcall events audit\`. To have it ` +
-      'back, restart its process: it does not register again by itself',
+      `ask ${d.actor || "the cluster's operator"}; see also \`rollcall events audit\`. To bring it ` + 'back, restart its process: it does not register again automatically',
   },
   replaced: {
     says: (d) =>
       isItself(d)
-        ? `it registered anew from the same address and port${wasServedSuspect(d) ? ', while it was served as a suspect' : ''}`
-        : `another registration${d.actor === '' ? '' : ` (at ${d.actor})`} took its id`,
+        ? `it registered again from the same address and port${wasServedSuspect(d) ? ', while it was served as a suspect' : ''}`
+        : `another registration${d.actor === '' ? '' : ` (at ${d.actor})`} took over its id`,
     advice: (d) =>
       isItself(d)
         ? 'this is normal if its process was restarted, or could not reach the cluster for longer ' +
           'than its session timeout'
-        : `if both should run, two processes use the id ${d.id}: give each its own with --id`,
+        : `two processes use the id ${d.id}: if both should run, give each its own with --id`,
   },
   restored: {
     says: () => 'the cluster was restored to a state without it',
     advice: () =>
-      'instances that joined after the backup have to register again: restart those that do not',
+      'instances that registered after the backup must register again: restart any that do not',
   },
 };
 
@@ -124,7 +118,7 @@ export function adviseOn(departure: DepartureView): string {
 
 /** The fallback for a reason that only a newer member knows. */
 function unknown(reason: string): Words {
-  return { says: () => reason, advice: () => 'the member is newer than this command: upgrade it' };
+  return { says: () => reason, advice: () => 'the member is newer than this CLI: upgrade the CLI' };
 }
 
 function sessionOf(departure: DepartureView): string {
@@ -133,7 +127,7 @@ function sessionOf(departure: DepartureView): string {
 }
 
 function heldBy({ session }: DepartureView): string {
-  return session === 0 ? ' (it was static: no session held it)' : '';
+  return session === 0 ? ' (it was a static registration without a session)' : '';
 }
 
 function through({ member }: DepartureView): string {

@@ -165,18 +165,18 @@ function stepOf(us: number): number {
  */
 export function callTimesProblem(row: CallTimesRow, callsMax: number): string | undefined {
   const { failures, clientErrors, sumUs, maxUs, steps } = row;
-  if (steps.length % 2 !== 0) return 'a step without a count';
+  if (steps.length % 2 !== 0) return 'a histogram step has no count';
   let count = 0;
   let last = -1;
   for (let i = 0; i < steps.length; i += 2) {
     const step = steps[i]!;
-    if (step <= last || step > LAST_STEP || steps[i + 1]! < 1) return 'steps that there are not';
+    if (step <= last || step > LAST_STEP || steps[i + 1]! < 1) return 'histogram steps are out of order, out of range or empty';
     count += steps[i + 1]!;
     last = step;
   }
-  if (count < 1 || count > callsMax) return `${count} calls`;
+  if (count < 1 || count > callsMax) return `implausible call count ${count}`;
   if (failures > count) return 'more failures than calls';
   if (failures + clientErrors > count) return 'more failures and client errors than calls';
   const isSum = sumUs >= maxUs && sumUs <= count * maxUs;
-  return isSum && stepOf(maxUs) === last ? undefined : 'times that do not add up';
+  return isSum && stepOf(maxUs) === last ? undefined : 'the latency sum or maximum does not match the histogram';
 }

@@ -27,7 +27,7 @@ export function checkNames(call: string, given: unknown, known: NameTable): void
   if (given === undefined) return;
   if (typeof given !== 'object' || given === null) {
     throw invalid(
-      `${call}: its options are an object, not ${given === null ? 'null' : typeof given}`,
+      `${call}: options must be an object, got ${given === null ? 'null' : typeof given}`,
     );
   }
   const unknown = unknownName(given as Given, known, '');
@@ -66,7 +66,7 @@ function describeKnown(unknown: string, known: NameTable): string {
   if (moved.length > 0) return describeNear(moved.slice(0, 3));
   const near = nearNames(last, new Set(all.map(lastOf)));
   const found = near.map((name) => all.find((full) => lastOf(full) === name)!);
-  return found.length > 0 ? describeNear(found) : `; it has ${Object.keys(known).join(', ')}`;
+  return found.length > 0 ? describeNear(found) : `; valid options are ${Object.keys(known).join(', ')}`;
 }
 
 function allNames(known: NameTable, prefix: string): string[] {

@@ -47,7 +47,7 @@ export function newsBetween(from: number, to: number): readonly string[] {
 /** Throws NEWER_VERSION for a Raft configuration that only a newer build can read. */
 export function refuseUnread({ unread }: Configuration): void {
   if (unread === undefined) return;
-  throw newerVersion('who the members are', { needed: unread.version, known: KNOWN_VERSION });
+  throw newerVersion('the membership configuration', { needed: unread.version, known: KNOWN_VERSION });
 }
 
 /**
@@ -60,7 +60,7 @@ export function newerVersion(
 ): RollcallError {
   return new RollcallError(
     'NEWER_VERSION',
-    `${what} needs cluster version ${needed}, and this build knows ${known}`,
+    `${what} requires cluster version ${needed}, but this build supports only up to version ${known}`,
   );
 }
 
@@ -71,6 +71,6 @@ export function newerVersion(
 export function beforeFirstRelease(what: string): RollcallError {
   return new RollcallError(
     'OLDER_VERSION',
-    `${what} was written by a build from before the first release, which this one cannot read; nothing was changed`,
+    `${what} was written by a pre-release build and cannot be read by this build; nothing was changed`,
   );
 }

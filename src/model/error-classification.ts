@@ -36,7 +36,7 @@ const LIMITS: ReadonlyMap<unknown, string> = new Map([
   ['ENFILE', 'this machine has no file descriptors left: close connections, or raise its limit'],
   [
     'EADDRNOTAVAIL',
-    'this machine has no address or port left to connect from: use connections again instead of opening one for each call',
+    'this machine has run out of local addresses or ephemeral ports: reuse connections instead of opening one per call',
   ],
   ['ENOBUFS', NO_MEMORY],
   ['ENOMEM', NO_MEMORY],

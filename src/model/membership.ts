@@ -85,7 +85,7 @@ export function quorumSize(voterCount: number): number {
  */
 export function describeSurvival(voters: number, alive: number): string {
   const spare = alive - quorumSize(voters);
-  if (spare < 0) return `no writes: ${alive} of ${voters} voters answer`;
-  if (spare === 0) return 'one more loss stops writes';
-  return spare === 1 ? 'survives the loss of one' : `survives the loss of ${spare}`;
+  if (spare < 0) return `no quorum: ${alive} of ${voters} voters are reachable`;
+  if (spare === 0) return 'one more failure stops writes';
+  return spare === 1 ? 'survives 1 member failure' : `survives ${spare} member failures`;
 }

@@ -45,7 +45,7 @@ const NAME = /^[a-z0-9][a-z0-9_.-]{0,63}$/;
 /** Returns an error message if the namespace name is invalid, otherwise undefined. */
 export function namespaceProblem(name: string): string | undefined {
   if (NAME.test(name)) return undefined;
-  return 'the name of a namespace has up to 64 small letters, digits, "-", "_" and ".", and begins with a letter or digit';
+  return 'a namespace name must have at most 64 lowercase letters, digits, "-", "_" and ".", and start with a letter or digit';
 }
 
 /**

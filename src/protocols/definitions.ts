@@ -58,8 +58,8 @@ function namespaceOf(guests: string): DoorSetting {
   return {
     name: 'namespace',
     value: 'name',
-    purpose: `namespace of all ${guests}`,
-    rule: 'must be the name of a namespace',
+    purpose: `namespace for all ${guests}`,
+    rule: 'must be a valid namespace name',
     isValid: (text) => namespaceProblem(text) === undefined,
   };
 }
@@ -67,7 +67,7 @@ function namespaceOf(guests: string): DoorSetting {
 const MAX_SESSION_TIMEOUT: DoorSetting = {
   name: 'max-session-timeout',
   value: 'duration',
-  purpose: 'longest session timeout of ZooKeeper clients (default: 40s)',
+  purpose: 'maximum session timeout for ZooKeeper clients (default: 40s)',
   rule: 'must be a duration from 2s to 10m',
   isValid: (text) => {
     const timeoutMs = parseDuration(text) ?? 0;
@@ -76,7 +76,7 @@ const MAX_SESSION_TIMEOUT: DoorSetting = {
 };
 
 const RANGES = {
-  rule: 'must be addresses or ranges of them, as in 10.0.0.0/8,::1',
+  rule: 'must be IP addresses or CIDR ranges, such as 10.0.0.0/8,::1',
   isValid: (text: string) =>
     text.split(',').every((range) => parseIpRange(range.trim()) !== undefined),
 };
@@ -85,7 +85,7 @@ const CONSUL_CHECKS: DoorSetting = {
   name: 'checks',
   value: 'ranges',
   purpose:
-    'let members make the HTTP and TCP checks of services at these addresses, as in 10.0.0.0/8 (default: none)',
+    'addresses that members may probe for HTTP and TCP checks, such as 10.0.0.0/8 (default: none)',
   ...RANGES,
 };
 
@@ -93,21 +93,21 @@ const DNS_SETTINGS: readonly DoorSetting[] = [
   {
     name: 'zone',
     value: 'name',
-    purpose: 'services are found below this name (default: rollcall.internal)',
-    rule: 'must be a name as in rollcall.internal',
+    purpose: 'DNS zone for service names (default: rollcall.internal)',
+    rule: 'must be a domain name such as rollcall.internal',
     isValid: (text) => text.length < 128 && /^[a-z\d]([\w-]{0,62}\.)*[\w-]{0,62}$/i.test(text),
   },
   {
     name: 'from',
     value: 'ranges',
     purpose:
-      'addresses that may ask, as in 10.0.0.0/8,::1 (default: this machine and private networks)',
+      'addresses allowed to query, such as 10.0.0.0/8,::1 (default: loopback and private networks)',
     ...RANGES,
   },
   {
     name: 'ttl',
     value: 'duration',
-    purpose: 'for how long an answer is used (default: 1s)',
+    purpose: 'TTL of DNS responses (default: 1s)',
     rule: 'must be whole seconds, from 1s to 5s',
     isValid: (text) => [1, 2, 3, 4, 5].includes((parseDuration(text) ?? 0) / 1_000),
   },
@@ -117,47 +117,47 @@ export const DOORS: readonly Door[] = [
   {
     name: 'client',
     port: 8655,
-    purpose: 'clients connect here',
+    purpose: 'port for client connections',
     load: async () => (await import('./grpc/server.js')).openGrpcDoor,
   },
-  { name: 'peer', port: 8656, purpose: 'members connect here' },
+  { name: 'peer', port: 8656, purpose: 'port for connections between members' },
   {
     name: 'http',
     port: 8657,
-    purpose: 'metrics and health',
+    purpose: 'port for metrics and health checks',
     isLast: true,
     load: async () => (await import('./http/server.js')).openHttpDoor,
   },
   {
     name: 'zookeeper',
     port: 2181,
-    purpose: 'ZooKeeper clients connect here',
-    guests: "ZooKeeper's clients",
+    purpose: 'port for ZooKeeper clients',
+    guests: 'ZooKeeper clients',
     settings: [namespaceOf('ZooKeeper clients'), MAX_SESSION_TIMEOUT],
     load: async () => (await import('./zookeeper/server.js')).openZooKeeperDoor,
   },
   {
     name: 'consul',
     port: 8500,
-    purpose: "programs that use Consul's HTTP API connect here",
-    guests: "Consul's clients",
+    purpose: 'port for the Consul HTTP API',
+    guests: 'Consul clients',
     settings: [CONSUL_CHECKS],
     load: async () => (await import('./consul/server.js')).openConsulDoor,
   },
   {
     name: 'dns',
     port: 8600,
-    purpose: 'names of services are asked here',
-    guests: 'questions over DNS',
-    settings: [namespaceOf('questions over DNS'), ...DNS_SETTINGS],
+    purpose: 'port for DNS queries',
+    guests: 'DNS queries',
+    settings: [namespaceOf('DNS queries'), ...DNS_SETTINGS],
     load: async () => (await import('./dns/server.js')).openDnsDoor,
   },
   {
     name: 'eureka',
     port: 8761,
-    purpose: 'clients of Eureka connect here',
-    guests: "Eureka's clients",
-    settings: [namespaceOf('clients of Eureka')],
+    purpose: 'port for Eureka clients',
+    guests: 'Eureka clients',
+    settings: [namespaceOf('Eureka clients')],
     load: async () => (await import('./eureka/server.js')).openEurekaDoor,
   },
 ];

@@ -84,7 +84,7 @@ export async function listenForClients(
 }
 
 export function full(): RollcallError {
-  return overloaded('this member has reached its limit of connections: try another one');
+  return overloaded('this member has reached its connection limit: try another member');
 }
 
 export function connectionOf(socket: Socket): AdmittedConnection {

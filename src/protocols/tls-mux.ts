@@ -35,7 +35,7 @@ export interface EntranceTerms extends Pick<DoorContext, 'tls' | 'logger' | 'tim
 }
 
 const PLAIN =
-  'this member speaks TLS only: give the client the CA of the cluster, as in ROLLCALL_CA=ca.crt';
+  'this member requires TLS: configure the client with the cluster CA, such as ROLLCALL_CA=ca.crt';
 
 export class Entrance {
   readonly #terms: EntranceTerms;
@@ -90,6 +90,6 @@ export class Entrance {
   #note(socket: Socket, problem: string): void {
     const why = { peer: originOf(socket), reason: problem };
     if (this.#refusals.isNews(why, this.#terms.time.nowMs()))
-      this.#terms.logger.warn({ event: 'client.refused', ...why }, `refused a client: ${problem}`);
+      this.#terms.logger.warn({ event: 'client.refused', ...why }, `rejected a client: ${problem}`);
   }
 }

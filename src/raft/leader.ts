@@ -87,7 +87,7 @@ export function propose(
   if (phase.role !== 'leader' || phase.transfer !== undefined) return undefined;
   assert(
     batch.count >= 1 && Number.isSafeInteger(Math.floor(timeMs)),
-    'a batch has entries and a time',
+    'a proposal must have entries and a valid timestamp',
   );
   const bytes = phase.uncommittedBytes + batch.bytes.length;
   if (phase.uncommittedBytes > 0 && bytes > options.limits.uncommittedBytesMax) return undefined;

@@ -48,8 +48,8 @@ export class RaftLog {
   }
 
   append(run: Run): void {
-    assert(run.first === this.lastIndex + 1, 'a run must follow the last entry');
-    assert(run.count >= 1 && run.term >= this.lastTerm, 'a run has entries, and terms never fall');
+    assert(run.first === this.lastIndex + 1, 'a log batch must directly follow the last entry');
+    assert(run.count >= 1 && run.term >= this.lastTerm, 'a log batch must have entries, and its term must not decrease');
     this.#runs.push(run);
     this.#lastTime = Math.max(this.#lastTime, run.time);
   }
@@ -95,7 +95,7 @@ export class RaftLog {
 
   /** Removes the entry at `from` and all later entries. */
   truncate(from: Index): void {
-    assert(from > this.#trimmed.index, 'the trimmed part cannot be cut');
+    assert(from > this.#trimmed.index, 'cannot truncate trimmed entries');
     while (this.#runs.length > 0 && lastOf(this.#runs.at(-1)!) >= from) {
       const run = this.#runs.pop()!;
       if (run.first < from) this.#runs.push(sliceRun(run, run.first, asIndex(from - 1)));
@@ -306,7 +306,7 @@ export class Unstable {
    */
   hold(messages: readonly RaftMessage[]): void {
     const last = this.#underWay.at(-1);
-    assert(last !== undefined, 'nothing to wait for');
+    assert(last !== undefined, 'no write is in flight');
     last.held.push(...messages);
   }
 
@@ -315,7 +315,7 @@ export class Unstable {
     const write = this.#underWay.shift();
     assert(
       write !== undefined && write.token === token,
-      'writes settle in the order they were taken',
+      'writes must complete in the order they were taken',
     );
     this.#durableIndex = asIndex(Math.max(this.#durableIndex, write.lastIndex));
     this.#durableState = write.hardState;

@@ -37,7 +37,7 @@ export class ConfigurationHistory {
   /** Returns the configuration in effect at an index at or after the trim point. */
   at(index: Index): Configuration {
     const record = this.#records.findLast((candidate) => candidate.index <= index);
-    assert(record !== undefined, 'the configurations before the trim point are gone');
+    assert(record !== undefined, 'configurations before the trim point have been discarded');
     return record.configuration;
   }
 
@@ -54,7 +54,7 @@ export class ConfigurationHistory {
   append(run: Run): void {
     if (run.kind !== 'configuration') return;
     const configuration = decodeConfiguration(run.bytes);
-    assert(configuration !== undefined, 'a configuration run holds a configuration');
+    assert(configuration !== undefined, 'a configuration batch must contain a valid configuration');
     this.#records.push(record(run.first, configuration));
   }
 

@@ -287,8 +287,8 @@ export class Raft {
    */
   snapshotInstalled(meta: SnapshotMeta): void {
     const state = this.#state;
-    assert(meta.index >= state.deliveredIndex, 'a state never replaces a newer one');
-    assert(state.phase.role !== 'leader', 'a leader never installs a state');
+    assert(meta.index >= state.deliveredIndex, 'a snapshot must not replace a newer state');
+    assert(state.phase.role !== 'leader', 'a leader must not install a snapshot');
     if (meta.term > state.term) becomeFollower(state, meta.term, undefined);
     restartLog(state, meta);
     state.commitIndex = asIndex(Math.max(state.commitIndex, meta.index));
@@ -307,7 +307,7 @@ export class Raft {
   /** Discards the entries up to `to` from memory. They must already be applied. */
   trim(to: Index): void {
     const { log, configurations, appliedIndex } = this.#state;
-    assert(to <= appliedIndex, 'only what is applied is trimmed');
+    assert(to <= appliedIndex, 'only applied entries may be trimmed');
     if (to <= log.trimmed.index) return;
     log.trim(to);
     configurations.trim(to);
@@ -320,14 +320,14 @@ export class Raft {
   snapshotAt(index: Index): SnapshotMeta {
     const { log, configurations, appliedIndex } = this.#state;
     const term = log.termAt(index);
-    assert(term !== undefined && index <= appliedIndex, 'a checkpoint holds what is applied');
+    assert(term !== undefined && index <= appliedIndex, 'a checkpoint index must be applied and not trimmed');
     return { index, term, configuration: configurations.at(index) };
   }
 
   applied(index: Index): void {
     const state = this.#state;
-    assert(index >= state.appliedIndex, 'applied never falls');
-    assert(index <= state.deliveredIndex, 'applied only what was handed out');
+    assert(index >= state.appliedIndex, 'the applied index must not decrease');
+    assert(index <= state.deliveredIndex, 'only delivered entries can be applied');
     state.appliedIndex = index;
   }
 

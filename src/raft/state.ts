@@ -136,7 +136,7 @@ export interface ConsensusState {
 export function createState(options: RaftOptions): ConsensusState {
   const { hardState, snapshot, runs, appliedIndex } = options.initial;
   const log = new RaftLog(snapshot, runs);
-  assert(appliedIndex >= snapshot.index && appliedIndex <= log.lastIndex, 'applied within the log');
+  assert(appliedIndex >= snapshot.index && appliedIndex <= log.lastIndex, 'the applied index must be within the log');
   const state: ConsensusState = {
     self: options.self,
     options,
@@ -162,7 +162,7 @@ export function createState(options: RaftOptions): ConsensusState {
     ignoredRequest: undefined,
     installing: undefined,
   };
-  assert(log.lastTerm <= state.term, 'no entry is ahead of the term');
+  assert(log.lastTerm <= state.term, 'no log entry may have a term above the current term');
   resetElectionTimer(state);
   return state;
 }
@@ -188,7 +188,7 @@ export function becomeFollower(
   term: Term,
   leader: MemberId | undefined,
 ): void {
-  assert(term >= state.term, 'the term never falls');
+  assert(term >= state.term, 'the term must not decrease');
   if (term > state.term) startTerm(state, term, undefined);
   changePhase(state, { role: 'follower' }, leader);
 }
@@ -261,7 +261,7 @@ export function appendRun(state: ConsensusState, run: Run): void {
 }
 
 export function truncateLog(state: ConsensusState, from: Index): void {
-  assert(from > state.commitIndex, 'what is committed is never cut');
+  assert(from > state.commitIndex, 'committed entries must never be truncated');
   state.log.truncate(from);
   state.configurations.truncate(from);
   state.unstable.truncated(from);

@@ -46,7 +46,7 @@ export function loadSchema(files: readonly string[]): Schema {
 /** Returns the embedded source of a .proto file, with comments stripped. */
 function readProto(name: string): string {
   const source = PROTOS[name];
-  assert(source !== undefined, `there is no ${name}`);
+  assert(source !== undefined, `unknown .proto file ${name}`);
   return source;
 }
 
@@ -202,12 +202,12 @@ class NumberReader extends protobuf.BufferReader {
     const length = this.uint32();
     const from = this.pos;
     const end = from + length;
-    if (end > this.len) throw new RangeError(`string at ${start} reaches past its message`);
+    if (end > this.len) throw new RangeError(`string at offset ${start} extends past the end of the message`);
     this.pos = end;
     const bytes = this.buf as Buffer;
     const text = bytes.toString('utf8', from, end);
     if (text.includes(REPLACEMENT) && !isUtf8(bytes.subarray(from, end))) {
-      throw new RangeError(`string at ${start} is not UTF-8`);
+      throw new RangeError(`string at offset ${start} is not valid UTF-8`);
     }
     return text;
   }
@@ -219,22 +219,22 @@ function readUnsigned(this: protobuf.Reader): number {
   let value = 0;
   let scale = 1;
   for (let count = 0; count < 8; count++) {
-    if (this.pos >= len) throw new RangeError('number reaches past its message');
+    if (this.pos >= len) throw new RangeError('varint extends past the end of the message');
     const byte = buf[this.pos++]!;
     value += (byte & 0x7f) * scale;
     if (byte < 0x80) return safe(value);
     scale *= 128;
   }
-  throw new RangeError('number above 2^53 − 1');
+  throw new RangeError('integer exceeds 2^53 − 1');
 }
 
 function safe(value: number): number {
-  if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('number above 2^53 − 1');
+  if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('integer exceeds 2^53 − 1');
   return value;
 }
 
 function refuse(): never {
-  throw new RangeError('only unsigned varints are used for 64-bit numbers');
+  throw new RangeError('unsupported 64-bit type: only uint64 varints are allowed');
 }
 
 // protobufjs declares these methods as returning Long objects. They are assigned outside the class
@@ -334,17 +334,17 @@ class WireCheck {
   }
 
   message(shape: Shape, end: number, depth: number): void {
-    if (depth > DEPTH_MAX) throw new RangeError('nested too deeply');
+    if (depth > DEPTH_MAX) throw new RangeError('message is nested too deeply');
     while (this.#at < end) {
       const tag = this.#number32(end);
       const number = tag >>> 3;
-      if (number === 0) throw new RangeError(`field 0 at ${this.#at}`);
+      if (number === 0) throw new RangeError(`invalid field number 0 at offset ${this.#at}`);
       const expected = shape[number];
       const wireType = tag & 7;
       if (expected === undefined) this.#skip(wireType, end);
       else if (wireType === LENGTH) this.#block(expected, this.#blockEnd(end), depth);
       else if (wireType !== expected.wireType)
-        throw new RangeError(`field ${number} came as wire type ${wireType}`);
+        throw new RangeError(`field ${number} has unexpected wire type ${wireType}`);
       else if (expected.is32Bits) this.#number32(end);
       else this.#skip(wireType, end);
     }
@@ -353,7 +353,7 @@ class WireCheck {
   #block(expected: Expected, end: number, depth: number): void {
     if (expected.message !== undefined) this.message(expected.message, end, depth + 1);
     else if (expected.isPackable) while (this.#at < end) this.#packed(expected, end);
-    else if (expected.wireType !== LENGTH) throw new RangeError('a number was sent as text');
+    else if (expected.wireType !== LENGTH) throw new RangeError('a numeric field was encoded as length-delimited');
     else this.#at = end;
   }
 
@@ -367,19 +367,19 @@ class WireCheck {
     else if (wireType === LENGTH) this.#at = this.#blockEnd(end);
     else if (wireType === FIXED_64) this.#step(8, end);
     else if (wireType === FIXED_32) this.#step(4, end);
-    else throw new RangeError(`wire type ${wireType} at ${this.#at}`);
+    else throw new RangeError(`unsupported wire type ${wireType} at offset ${this.#at}`);
   }
 
   #blockEnd(end: number): number {
     const length = this.#number32(end);
     if (this.#at + length > end)
-      throw new RangeError(`a length of ${length} reaches past its message`);
+      throw new RangeError(`field length ${length} extends past the end of the message`);
     return this.#at + length;
   }
 
   #step(bytes: number, end: number): void {
     this.#at += bytes;
-    if (this.#at > end) throw new RangeError('a number reaches past its message');
+    if (this.#at > end) throw new RangeError('fixed-size number extends past the end of the message');
   }
 
   #number32(end: number): number {
@@ -396,17 +396,17 @@ class WireCheck {
     for (let scale = 1; this.#at < end; scale *= 128) {
       const byte = this.#bytes[this.#at++]!;
       value += (byte & 0x7f) * scale;
-      if (value > UINT32_MAX || scale > UINT32_MAX) throw new RangeError('number above 2^32 − 1');
+      if (value > UINT32_MAX || scale > UINT32_MAX) throw new RangeError('integer exceeds 2^32 − 1');
       if (byte < 0x80) return value;
     }
-    throw new RangeError('number reaches past its message');
+    throw new RangeError('varint extends past the end of the message');
   }
 
   #skipNumber(end: number): void {
     const start = this.#at;
     while (this.#at < end && this.#at - start < VARINT_BYTES_MAX)
       if (this.#bytes[this.#at++]! < 0x80) return;
-    throw new RangeError('number reaches past its message');
+    throw new RangeError('varint extends past the end of the message');
   }
 }
 
@@ -420,7 +420,7 @@ export type OutgoingCheck = (value: unknown) => string | undefined;
  * Error for a lone surrogate, such as `slice` leaves when it splits an emoji. A lone surrogate
  * cannot be encoded in UTF-8.
  */
-const HALF_A_CHARACTER = ': it holds half a character; cut text by characters, as in [...text]';
+const HALF_A_CHARACTER = ': contains a lone surrogate; slice text by code points, as in [...text]';
 
 const checks = new WeakMap<protobuf.Type, OutgoingCheck>();
 
@@ -450,7 +450,7 @@ function messageProblem(
     const found = value[name];
     if (found === undefined) continue;
     const check = fields.get(name);
-    const problem = check === undefined ? ': there is no such field' : check(found);
+    const problem = check === undefined ? ': unknown field' : check(found);
     if (problem !== undefined) return `.${name}${problem}`;
   }
   return undefined;
@@ -509,13 +509,13 @@ function boolProblem(value: unknown): string | undefined {
 function wholeNumber(max: number): OutgoingCheck {
   return (value) => {
     const isFit = Number.isInteger(value) && (value as number) >= 0 && (value as number) <= max;
-    return isFit ? undefined : wanted(`a whole number from 0 to ${max}`, value);
+    return isFit ? undefined : wanted(`an integer from 0 to ${max}`, value);
   };
 }
 
 function oneOf(values: readonly number[]): OutgoingCheck {
   const known = new Set<unknown>(values);
-  return (value) => (known.has(value) ? undefined : ': there is no such choice');
+  return (value) => (known.has(value) ? undefined : ': unknown enum value');
 }
 
 function wanted(what: string, value: unknown): string {

@@ -40,15 +40,14 @@ export function createNotices({ logger, clock, diskSpace }: NoticesPorts) {
     if (split === undefined && said.has('split'))
       logger.warn(
         { event: 'state.converged' },
-        'a majority of the members holds the same state again',
+        'a majority of the members agrees on the state again',
       );
     if (isNews('split', split !== undefined)) saySplit(logger, split!, core.peers);
     const room = diskSpace?.room;
     if (room !== undefined && isNews('nearlyFull', room.freeBytes < DISK_FREE_BYTES_LOW))
       logger.warn(
         { event: 'disk.low', ...room },
-        'the disk of the data directory is nearly full: make room, or this member stops when its log ' +
-          'or its state does not fit any more',
+        'the disk of the data directory is nearly full: free up space, or this member will stop ' + 'when its log or state no longer fits',
       );
     silence.tick(core);
   };
@@ -62,8 +61,7 @@ export function createNotices({ logger, clock, diskSpace }: NoticesPorts) {
 function sayHalted(logger: Logger, quarantined: readonly string[], voters: number): void {
   logger.error(
     { event: 'quarantine.halted', quarantined, voters },
-    `halted: ${quarantined.length} of ${voters} voters are in quarantine, so no leader can be ` +
-      'elected; what each of them says in its log tells which disk was damaged and where',
+    `halted: ${quarantined.length} of ${voters} voters are quarantined, so no leader can be elected; ` + "see each voter's log for which disk was damaged and where",
   );
 }
 
@@ -75,9 +73,7 @@ function saySplit(logger: Logger, { revision, digests }: Split, peers: Peers): v
   const byName = Object.fromEntries([...digests].map(([id, digest]) => [peers.nameOf(id), digest]));
   logger.error(
     { event: 'state.diverged', revision, digests: byName },
-    'corrupt: the members hold different data and no majority agrees, so nothing is served ' +
-      'until another voter is back and decides it; with none to come, stop the one that is wrong ' +
-      'and start the other again',
+    'corrupt: member states have diverged and no majority agrees, so nothing is served until ' + 'another voter returns and breaks the tie; if none will, stop the member with the wrong state ' + 'and restart the other',
   );
 }
 
@@ -134,8 +130,8 @@ export class SilenceNotice {
     this.#answering.set(id, answers);
     if (answered === undefined) return;
     const peer = peers.nameOf(id);
-    if (answers) this.#logger.warn({ event: 'peer.up', peer }, 'a member answers again');
-    else this.#logger.warn({ event: 'peer.down', peer }, 'a member does not answer any more');
+    if (answers) this.#logger.warn({ event: 'peer.up', peer }, 'a member is reachable again');
+    else this.#logger.warn({ event: 'peer.down', peer }, 'a member is unreachable');
   }
 }
 
@@ -154,7 +150,7 @@ export function lackNotice({ logger, metrics, clock }: LackPorts): (lack: Lack) 
     const who = identities.join(' ');
     if (!refusals.isNews({ peer: who, reason: why }, clock.nowMs())) return;
     const event = isRefused ? 'access.denied' : 'access.would_deny';
-    const text = isRefused ? 'refused' : 'would be refused if rules were enforced';
+    const text = isRefused ? 'access denied' : 'would be denied if rules were enforced';
     logger.warn({ event, identities: who, reason: why }, `${text}: ${why}`);
   };
 }

@@ -37,7 +37,7 @@ export function ownerProblem({ name: owner }: Identity, name: string): RollcallE
   if (owner === undefined || owner === name) return undefined;
   return new RollcallError(
     'WRONG_MEMBER',
-    `the data directory is that of member ${owner}, and this member is called ${name}`,
+    `the data directory belongs to member ${owner}, but this member is named ${name}`,
   );
 }
 
@@ -65,7 +65,7 @@ export function ignoredMembers(
   );
   const difference = describeDifference(initialMembers, founded);
   if (difference === undefined) return undefined;
-  return `initial-members is ignored, since the cluster was founded with others: ${difference} (there: in the cluster)`;
+  return `initial-members is ignored because the cluster was bootstrapped with other members: ${difference} (remote list: the cluster's)`;
 }
 
 const FILE = 'owner.token';
@@ -94,7 +94,7 @@ export async function writeOwnerToken(
   } catch (error) {
     logger.warn(
       { event: 'owner_token.write_failed', error: (error as Error).message },
-      `${FILE} cannot be written: nobody is let in by it`,
+      `cannot write ${FILE}: the owner token is unavailable`,
     );
     await rm(fresh, { force: true }).catch(() => {});
     return undefined;
@@ -112,10 +112,10 @@ export async function keepPrivate(
 ): Promise<void> {
   const { closed, open } = await closeToOthers(dataDir);
   if (closed > 0)
-    logger.info({ dataDir, closed }, 'the data directory was open to other users, and is closed');
+    logger.info({ dataDir, closed }, 'the data directory was accessible to other users; its permissions are now restricted');
   if (open > 0)
     logger.warn(
       { event: 'data_dir.insecure_permissions', dataDir, open },
-      'other users of this machine can read the data directory: its file system keeps no permissions',
+      'other users of this machine can read the data directory: its file system does not support permissions',
     );
 }

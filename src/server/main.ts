@@ -95,7 +95,7 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
     isBetweenLives = true;
     await end(life);
     if (closed !== undefined) return;
-    config.logger.warn({ event: 'member.restarted' }, 'starts again in place');
+    config.logger.warn({ event: 'member.restarted' }, 'restarting the member in the same process');
     life = await startLife(config, { ...kept, peerListen, doorAddresses });
     isBetweenLives = false;
     restarting = undefined;
@@ -237,7 +237,7 @@ async function startLife(config: MemberConfig, kept: Kept): Promise<Life> {
   }
   config.logger.info(
     {},
-    'the cluster that it was to join is gone: looking for the one in its place',
+    'the cluster that this member was joining is gone; looking for its successor',
   );
   return startLife(config, kept);
 }
@@ -322,7 +322,7 @@ async function refuseTwin({ storage, config }: Starting, prover: Prover): Promis
   if (former !== undefined && (await isAnswering({ id, name, peerAddress: former }, prover)))
     throw new RollcallError(
       'WRONG_MEMBER',
-      `another process is ${name} already, and answers at ${former}`,
+      `another process is already running as ${name} at ${former}`,
     );
   const { peerAddress } = describeSelf(config, id);
   if (peerAddress !== former) await storage.writeIdentity({ ...identity, peerAddress });
@@ -519,7 +519,7 @@ function createProver(config: MemberConfig, id: MemberId): Prover {
       if (told.isNews({ peer: name, reason: problem }, performance.now()))
         logger.warn(
           { event: 'peer.unauthenticated', reason: problem },
-          'a member could not prove itself',
+          'a peer failed authentication but was admitted',
         );
     },
   });
@@ -552,7 +552,7 @@ async function sayTooOld(
   const status = { ...unheard(about), ...about, maxSupportedVersion };
   const untold = new Set(founders.voters.map(({ id }) => id).filter((id) => id !== memberId));
   const silent = (): never => {
-    throw new RollcallError('UNAVAILABLE', 'this member does not serve');
+    throw new RollcallError('UNAVAILABLE', 'this member is not serving');
   };
   const heard = new Promise<void>((resolve) => {
     const told = (): void => {
@@ -565,7 +565,7 @@ async function sayTooOld(
       recall: () => undefined,
       reminded: () => {},
       changeMembers: (_request, _timeoutMs, answer) =>
-        answer(refusal('UNAVAILABLE', 'this member does not serve')),
+        answer(refusal('UNAVAILABLE', 'this member is not serving')),
       serveCheckpoint: silent,
       asked: async () => silent(),
       connected: (peer) => {

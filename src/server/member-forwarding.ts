@@ -38,7 +38,7 @@ export class PassedQuestions implements Questions {
   /** Serves a request on this member, whether it comes from a local client or was forwarded. */
   async answer(question: PassedQuestion): Promise<Uint8Array> {
     if (this.#respond === undefined)
-      throw new RollcallError('UNAVAILABLE', 'it has only just started');
+      throw new RollcallError('UNAVAILABLE', 'the member is still starting');
     return this.#respond(question);
   }
 
@@ -53,18 +53,18 @@ export class PassedQuestions implements Questions {
     if (name === self) return this.answer(question);
     const member = members().find(({ status }) => status.name === name);
     if (member === undefined)
-      throw new RollcallError('INVALID_ARGUMENT', `no member is called ${name}`);
-    if (!member.reachable) throw new RollcallError('UNAVAILABLE', `${self} does not hear ${name}`);
+      throw new RollcallError('INVALID_ARGUMENT', `unknown member ${name}`);
+    if (!member.reachable) throw new RollcallError('UNAVAILABLE', `${name} is unreachable from ${self}`);
     const holder = holderOf(identities);
     if (!this.#hasRoom(holder, identities))
-      throw new RollcallError('OVERLOADED', `${self} asks the other members too much already`);
+      throw new RollcallError('OVERLOADED', `${self} has too many forwarded requests in flight`);
     this.#count(holder, 1);
     try {
       return await transport.ask(member.status.id, question, timeoutMs);
     } catch (cause) {
       const { code, message } = cause as RollcallError;
       const why = message.replace(`${code}: `, '');
-      throw new RollcallError(code, `${self} asked ${name} in vain: ${why}`, { cause });
+      throw new RollcallError(code, `${self} failed to forward the request to ${name}: ${why}`, { cause });
     } finally {
       this.#count(holder, -1);
     }

@@ -272,7 +272,7 @@ export class Member implements Service, TransportHandler {
 
   serveCheckpoint = (request: CheckpointRequest, bytesMax?: number) => {
     if (this.#isStopped || !this.core.parts.integrity.mayHandOn)
-      throw new RollcallError('UNAVAILABLE', 'this member cannot vouch for its state now');
+      throw new RollcallError('UNAVAILABLE', 'this member cannot serve a checkpoint now: it is stopped or its state is unverified');
     return this.#ports.checkpointer.serve(request, (reason) => this.#beginAnew(reason), bytesMax);
   };
 
@@ -381,7 +381,7 @@ export class Member implements Service, TransportHandler {
         const isRemote = error instanceof RollcallError && error.code !== 'NEWER_VERSION';
         if (!isRemote) return this.#stopWith(error);
         const why = { from: order.from, error: error.message };
-        logger.warn({ event: 'state.fetch_failed', ...why }, 'fetching the state failed');
+        logger.warn({ event: 'state.fetch_failed', ...why }, 'failed to fetch a checkpoint');
         this.#guard(() => this.core.raft.snapshotFailed(order.from));
       },
     );
@@ -397,7 +397,7 @@ export class Member implements Service, TransportHandler {
 
   #liftQuarantine(): void {
     const lifted = (): void => {
-      this.#ports.logger.info({}, 'out of quarantine: the state was fetched from the leader');
+      this.#ports.logger.info({}, 'quarantine lifted: the state was fetched from the leader');
       this.#guard(() => this.core.parts.quarantine.end());
     };
     this.#ports.log.liftQuarantine().then(lifted, this.#stopWith);
@@ -439,7 +439,7 @@ export class Member implements Service, TransportHandler {
     if (this.#isStopped) return;
     const error = reason instanceof Error ? reason : new Error(String(reason));
     const text = isRollcallError(error) ? error.message : error.stack;
-    this.#ports.logger.error({ event: 'member.failed', error: text }, 'this member stops');
+    this.#ports.logger.error({ event: 'member.failed', error: text }, 'stopping this member after a fatal error');
     this.stop();
     this.#fail(error);
   };

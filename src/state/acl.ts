@@ -170,7 +170,7 @@ export function resolveAcl(
   if (acl.length === 0 || !acl.some((entry) => entry.scheme === 'auth')) return acl;
   const own = identities.filter((text) => text.indexOf(':') > 0 && !text.startsWith(IP_PREFIX));
   if (own.length === 0) {
-    return refusal('INVALID_ARGUMENT', 'scheme auth needs a sender who has authenticated');
+    return refusal('INVALID_ARGUMENT', 'the auth scheme requires an authenticated client');
   }
   const resolved: AclEntry[] = [];
   for (const entry of acl) {
@@ -178,7 +178,7 @@ export function resolveAcl(
     else for (const identity of own) resolved.push(entryFor(identity, entry.permissions));
   }
   if (resolved.length <= ACL_ENTRIES_MAX) return resolved;
-  return refusal('TOO_LARGE', `access list of more than ${ACL_ENTRIES_MAX} entries`);
+  return refusal('TOO_LARGE', `ACL has more than ${ACL_ENTRIES_MAX} entries`);
 }
 
 function ruleOf({ scheme, id, permissions }: AclEntry): Rule {

@@ -202,8 +202,8 @@ export class Work {
     const broken = this.state.quotas.broken(paths, isNew, bytes);
     if (broken === undefined) return undefined;
     const { path, limits } = broken.row;
-    const holds = `${path} holds ${broken.nodes} nodes and ${broken.bytes} bytes`;
-    const quota = `its quota is ${limits.nodes || 'any'} nodes and ${limits.bytes || 'any'} bytes`;
+    const holds = `${path} contains ${broken.nodes} nodes and ${broken.bytes} bytes`;
+    const quota = `its quota is ${limits.nodes || 'unlimited'} nodes and ${limits.bytes || 'unlimited'} bytes`;
     return refused('QUOTA_EXCEEDED', `${paths.at(-1)}: ${holds}, ${quota}`);
   }
 

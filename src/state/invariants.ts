@@ -28,7 +28,7 @@ export function checkState(state: TreeState): void {
     checkNode(node, state);
     linked += checkChildren(node, state);
   }
-  assert(linked === nodes.size, 'every node but the roots is listed by its parent');
+  assert(linked === nodes.size, 'every node except the roots must be listed by its parent');
   if (nodes.rootCount > 0) checkNamespaces(nodes);
   checkCounts(state);
   for (const session of state.sessions.values()) checkSession(session, state);
@@ -43,11 +43,11 @@ function checkNamespaces(nodes: NodeTable): void {
   const counts = new Map<string, number>();
   for (const { path } of nodes.values()) {
     const root = rootAbove(path);
-    assert(nodes.get(root) !== undefined, 'node of a namespace that is gone');
+    assert(nodes.get(root) !== undefined, 'node belongs to a removed namespace');
     counts.set(root, (counts.get(root) ?? 0) + 1);
   }
   for (const [root, count] of counts)
-    assert(nodes.countIn(root) === count, 'namespace miscounts its nodes');
+    assert(nodes.countIn(root) === count, 'namespace node count is wrong');
 }
 
 function checkCounts({ nodes, dataBytes, ephemeralCount }: TreeState): void {
@@ -56,29 +56,29 @@ function checkCounts({ nodes, dataBytes, ephemeralCount }: TreeState): void {
     if (node.parent !== undefined) bytes += node.path.length + node.dataLength;
     if (node.owner !== NO_SESSION) owned++;
   }
-  assert(bytes === dataBytes, 'paths and data are more than was counted, or less');
-  assert(owned === ephemeralCount, 'ephemeral nodes are more than were counted, or fewer');
+  assert(bytes === dataBytes, 'tracked size of paths and data is wrong');
+  assert(owned === ephemeralCount, 'tracked ephemeral node count is wrong');
 }
 
 function checkNode(node: NodeRecord, state: TreeState): void {
-  assert(state.nodes.get(node.path) === node, 'node under another path');
-  assert(fullPathProblem(node.path) === undefined, 'node of no path');
+  assert(state.nodes.get(node.path) === node, 'node is indexed under a different path');
+  assert(fullPathProblem(node.path) === undefined, 'node has an invalid path');
   assert(!node.isRemoved, 'removed node in the table');
   const { kind, owner, createRevision, modifyRevision, incarnation, ttlMs } = node.stat;
-  assert(modifyRevision <= state.revision, 'node from the future');
-  assert(createRevision <= modifyRevision, 'changed before it was created');
-  assert(incarnation <= modifyRevision, 'claimed after the last change');
+  assert(modifyRevision <= state.revision, 'node revision exceeds the state revision');
+  assert(createRevision <= modifyRevision, 'node was modified before it was created');
+  assert(incarnation <= modifyRevision, 'node incarnation exceeds its modify revision');
   assert((kind === 'ephemeral') === (owner !== NO_SESSION), 'owner and kind disagree');
   assert((kind === 'ttl') === ttlMs > 0, 'ttl and kind disagree');
   const mayFade = kind === 'container' || kind === 'ttl';
   assert(
     state.fading.has(node) === mayFade,
-    'node that goes by itself is not known, or another is',
+    'reapable node set must contain exactly the container and TTL nodes',
   );
   if (owner === NO_SESSION) return;
   assert(node.childCount === 0, 'ephemeral node with children');
   const session = state.sessions.get(owner);
-  assert(session !== undefined, 'ephemeral node of a session that is gone');
+  assert(session !== undefined, 'ephemeral node belongs to an ended session');
   assert(session.ephemerals.has(node), 'ephemeral node not known to its session');
 }
 
@@ -91,8 +91,8 @@ function checkChildren(node: NodeRecord, state: TreeState): number {
   for (let child = cursor.next(); child !== undefined; child = cursor.next()) {
     assert(child.path > previous, 'children out of order');
     assert(state.nodes.get(child.path) === child, 'listed child is not in the table');
-    assert(child.parent === node, 'child of another parent');
-    assert(child.stat.sequence < node.createCount, 'child outside its parent’s count');
+    assert(child.parent === node, 'listed child has a different parent');
+    assert(child.stat.sequence < node.createCount, 'child sequence is not below the create count of its parent');
     previous = child.path;
     count++;
   }
@@ -102,18 +102,18 @@ function checkChildren(node: NodeRecord, state: TreeState): number {
 }
 
 function checkSession(session: SessionRecord, state: TreeState): void {
-  assert(state.sessions.get(session.id) === session, 'session under another id');
-  assert(state.sessions.withSecret(session.secretHash) === session, 'session lost by its secret');
+  assert(state.sessions.get(session.id) === session, 'session is indexed under a different id');
+  assert(state.sessions.withSecret(session.secretHash) === session, 'session is missing from the secret index');
   assert(session.epoch >= 1, 'session never attached');
   assert(session.windowCount <= session.lastSeq, 'more outcomes than requests');
   for (const node of session.ephemerals) {
-    assert(state.nodes.get(node.path) === node, 'session owns a node that is gone');
-    assert(node.owner === session.id, 'session owns another’s node');
+    assert(state.nodes.get(node.path) === node, 'session owns a deleted node');
+    assert(node.owner === session.id, 'session lists a node that another session owns');
   }
   const { window } = session.asRow();
   for (let i = 0; i < window.length; i++) {
     const expected = session.lastSeq - window.length + 1 + i;
-    assert(window[i]!.seq === expected, 'gap in the window');
+    assert(window[i]!.seq === expected, 'gap in the session deduplication window');
   }
 }
 
@@ -123,32 +123,32 @@ function checkSlabs(state: TreeState): void {
   for (const node of state.nodes.values()) {
     live.set(node.slab, (live.get(node.slab) ?? 0) + bytesInSlab(node));
   }
-  for (const [slab, bytes] of live) assert(slab.live === bytes, 'slab miscounts its rows');
+  for (const [slab, bytes] of live) assert(slab.live === bytes, 'slab live byte count is wrong');
 }
 
 /** Checks that each ACL's reference count equals the number of nodes that use it. */
 function checkAccess({ nodes, access }: TreeState): void {
   const holders = new Map<AccessList, number>();
   for (const node of nodes.values()) {
-    assert(access.get(node.access.id) === node.access, 'node of an unknown access list');
+    assert(access.get(node.access.id) === node.access, 'node refers to an unknown ACL');
     if (node.access !== OPEN_ACCESS) holders.set(node.access, (holders.get(node.access) ?? 0) + 1);
   }
-  for (const [list, count] of holders) assert(list.holders === count, 'list miscounts its nodes');
+  for (const [list, count] of holders) assert(list.holders === count, 'ACL reference count is wrong');
 }
 
 function checkRecords(state: TreeState): void {
   for (const node of state.fading) {
-    assert(state.nodes.get(node.path) === node, 'node to go by itself is gone');
+    assert(state.nodes.get(node.path) === node, 'reapable node set contains a deleted node');
   }
   for (const quota of state.quotas.records()) checkQuota(quota, state);
   let departures = 0;
   for (const count of state.departures.counts()) {
-    assert(count > 0 && count <= DEPARTURES_PER_SERVICE_MAX, 'departures of a service unbounded');
+    assert(count > 0 && count <= DEPARTURES_PER_SERVICE_MAX, 'departure count of a service is out of bounds');
     departures += count;
   }
-  assert(departures === state.departures.size, 'departures miscounted');
-  assert(departures <= DEPARTURES_MAX, 'departures unbounded');
-  assert(state.audit.size <= AUDIT_ENTRIES_MAX, 'audit unbounded');
+  assert(departures === state.departures.size, 'tracked departure count is wrong');
+  assert(departures <= DEPARTURES_MAX, 'departure count exceeds the limit');
+  assert(state.audit.size <= AUDIT_ENTRIES_MAX, 'audit log exceeds the limit');
   checkPast(state.past);
 }
 
@@ -157,8 +157,8 @@ function checkSuspects(state: TreeState): void {
   for (const { row } of suspects.records()) {
     const node = nodes.get(row.path);
     const isPlaceholder = node !== undefined && state.ownerOf(node)?.keeping === 'loss';
-    if (row.source === 'probe') assert(node !== undefined && !isPlaceholder, 'probed node is gone');
-    else assert(node === undefined || isPlaceholder, 'suspect is registered again');
+    if (row.source === 'probe') assert(node !== undefined && !isPlaceholder, 'probe suspect has no registered node');
+    else assert(node === undefined || isPlaceholder, 'session suspect still exists after its instance registered again');
   }
   for (const { keeping, ephemerals } of sessions.keepers)
     for (const { path } of keeping === 'loss' ? ephemerals : [])
@@ -173,13 +173,13 @@ function checkPast(past: PastTable): void {
   }
   let bytes = 0;
   for (const [path, sum] of sizes) {
-    assert(past.of(path).length === sum.values, 'past value not known by its path');
-    assert(sum.values <= PAST_VALUES_PER_PATH_MAX, 'past values of a path unbounded');
-    assert(sum.bytes <= PAST_PATH_BYTES_MAX, 'past of a path too large');
+    assert(past.of(path).length === sum.values, 'value history entry is missing from the path index');
+    assert(sum.values <= PAST_VALUES_PER_PATH_MAX, 'value history of a path has too many entries');
+    assert(sum.bytes <= PAST_PATH_BYTES_MAX, 'value history of a path exceeds the size limit');
     bytes += sum.bytes + PAST_VALUE_BYTES + path.length;
   }
-  assert(bytes === past.bytes, 'past miscounted');
-  assert(bytes <= PAST_BYTES_MAX, 'past unbounded');
+  assert(bytes === past.bytes, 'tracked value history size is wrong');
+  assert(bytes <= PAST_BYTES_MAX, 'value history exceeds the total size limit');
 }
 
 function checkQuota(quota: QuotaRecord, state: TreeState): void {
@@ -190,7 +190,7 @@ function checkQuota(quota: QuotaRecord, state: TreeState): void {
     nodes++;
     bytes += node.dataLength;
   }
-  assert(quota.nodes === nodes && quota.bytes === bytes, 'quota miscounts what stands under it');
+  assert(quota.nodes === nodes && quota.bytes === bytes, 'quota usage does not match its subtree');
 }
 
 /** Checks that the incremental digest equals one recomputed from scratch. */
@@ -199,7 +199,7 @@ function checkDigest(state: TreeState): void {
   for (const node of state.nodes.values()) fresh.recount(node);
   for (const session of state.sessions.values()) {
     const copy = SessionRecord.load(session.asRow());
-    assert(copy !== undefined, 'window that cannot be loaded');
+    assert(copy !== undefined, 'session deduplication window cannot be loaded');
     fresh.recount(copy);
   }
   for (const table of Object.values(state.tables))

@@ -162,7 +162,7 @@ export class NodeTable {
   }
 
   removeRoot(node: NodeRecord): void {
-    assert(node.childCount === 0, 'namespace with nodes cannot go');
+    assert(node.childCount === 0, 'cannot remove a namespace that has nodes');
     this.#byPath.delete(node.path);
     this.#roots.delete(node.path);
   }
@@ -178,7 +178,7 @@ export class NodeTable {
   unlink(node: NodeRecord): void {
     const siblings = node.parent?.children;
     assert(siblings !== undefined, 'node without a parent');
-    assert(node.childCount === 0, 'node with children cannot go');
+    assert(node.childCount === 0, 'cannot unlink a node that has children');
     siblings.remove(node);
     if (siblings.size === 0) node.parent!.children = undefined;
     this.#byPath.delete(node.path);

@@ -157,7 +157,7 @@ export class Tree extends TreeView {
     this.advance(context.revision);
     if (envelope === undefined || !this.state.origins.accept(envelope.origin)) return SKIPPED;
     const work = new Work(this.state, envelope, context);
-    const outcome = refused('INVALID_ARGUMENT', 'the command cannot be read');
+    const outcome = refused('INVALID_ARGUMENT', 'the command cannot be decoded');
     const answered = admit(work, 0);
     if (answered === undefined) storeOutcome(work, 0, outcome);
     return this.#finish(answered ?? { outcome, revision: context.revision }, work);
@@ -183,7 +183,7 @@ export class Tree extends TreeView {
 
   /** Advances the revision. Log entries that are not commands also consume a revision. */
   advance(revision: Revision): void {
-    assert(revision > this.state.revision, 'entries are applied in order, each once');
+    assert(revision > this.state.revision, 'entries must be applied in order, exactly once');
     this.state.revision = revision;
   }
 

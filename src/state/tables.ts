@@ -231,7 +231,7 @@ export class TreeState {
     const isGuest = root === ROOT || rights.mode !== 'enforce' || rights.isKnown(identities, root);
     if (nodes.get(root) !== undefined && isHome && isGuest) return undefined;
     const namespace = namespaceOf(root) || DEFAULT_NAMESPACE;
-    return `there is no namespace "${namespace}" for ${identities.at(-1) ?? ANYBODY}`;
+    return `namespace "${namespace}" does not exist or is not accessible to ${identities.at(-1) ?? ANYBODY}`;
   }
 }
 

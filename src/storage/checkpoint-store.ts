@@ -158,7 +158,7 @@ export class CheckpointStore {
     try {
       if (view.meta !== undefined) return { meta: view.meta, rows: database.rows() };
       const { rows } = await view.read(undefined, 1);
-      if (rows.length > 0) throw new StateDamage('the description of the checkpoint is missing');
+      if (rows.length > 0) throw new StateDamage('the checkpoint metadata is missing');
       return undefined;
     } finally {
       await view.close();
@@ -185,7 +185,7 @@ export class CheckpointStore {
    * time.
    */
   async beginInstall(meta: CheckpointMeta): Promise<Install> {
-    assert(this.#install === undefined, 'one install at a time');
+    assert(this.#install === undefined, 'only one install may run at a time');
     const name = await freshName(this.#databases, this.directory);
     const database = await this.#databases.open(name, 'create');
     const install = new Install(name, meta, {
@@ -202,7 +202,7 @@ export class CheckpointStore {
    * state is kept for later inspection.
    */
   async setAside(): Promise<void> {
-    assert(this.#install === undefined, 'nothing is installed meanwhile');
+    assert(this.#install === undefined, 'cannot quarantine the state during an install');
     const old = this.#current;
     if (await this.#isEmpty()) return;
     const directory = await freshName(this.#databases, old.directory);
@@ -272,7 +272,7 @@ export class Install {
   }
 
   add(rows: readonly Row[]): Promise<void> {
-    assert(this.#phase === 'adding', 'rows come before the end');
+    assert(this.#phase === 'adding', 'rows must be added before finish()');
     return this.#host.database.write([{ puts: rows, deletes: [] }], { durable: false });
   }
 
@@ -282,7 +282,7 @@ export class Install {
    * directory that a member will read in full when it first starts.
    */
   async finish(digest?: RowDigest): Promise<boolean> {
-    assert(this.#phase === 'adding', 'an install ends once');
+    assert(this.#phase === 'adding', 'finish() must be called only once');
     await this.#host.database.write([], { durable: true, meta: this.#meta });
     const isVerified = digest === undefined || (await this.#readBack(digest));
     if (isVerified) this.#phase = 'verified';
@@ -297,7 +297,7 @@ export class Install {
   }
 
   switchTo(): Promise<void> {
-    assert(this.#phase === 'verified', 'only what was verified becomes current');
+    assert(this.#phase === 'verified', 'only a verified checkpoint can become current');
     this.#phase = 'over';
     return this.#host.switchTo();
   }

@@ -151,7 +151,7 @@ class LevelStateDatabase implements StateDatabase {
     const chain = this.#database.batch();
     for await (const { puts, deletes } of slices) {
       for (const [key, value] of puts) {
-        assert(key.length > 0, 'rows have keys');
+        assert(key.length > 0, 'row key must not be empty');
         chain.put(key, value);
       }
       for (const key of deletes) chain.del(key);

@@ -289,7 +289,7 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 function fileError(code: string, name: string): Error {
-  assert(name !== '', 'a file has a name');
+  assert(name !== '', 'file name must not be empty');
   return Object.assign(new Error(`${code}: ${name}`), { code });
 }
 

@@ -176,7 +176,7 @@ export class MemoryStateDatabases implements StateDatabases {
 
   #find(name: string): Directory {
     const directory = this.#directories.get(name);
-    assert(directory !== undefined, 'only what is there can be damaged');
+    assert(directory !== undefined, 'the state directory must exist');
     return directory;
   }
 
@@ -261,7 +261,7 @@ function createView(image: Image, { perform, misread }: Host): StateView {
     meta: image.meta && decodeStoredMeta(image.meta),
     read: (after, bytesMax) =>
       perform('view', () => {
-        assert(!isClosed, 'a view is read while it is open');
+        assert(!isClosed, 'cannot read from a closed view');
         const from = after === undefined ? '' : textOf(after);
         const start = rows.findIndex(([key]) => textOf(key) > from);
         if (start < 0) return { rows: [], done: true };
@@ -297,7 +297,7 @@ async function gather(slices: RowSlices, meta: CheckpointMeta | undefined): Prom
   const deletes: Uint8Array[] = [];
   for await (const slice of slices) {
     for (const [key, value] of slice.puts) {
-      assert(key.length > 0, 'rows have keys');
+      assert(key.length > 0, 'row key must not be empty');
       puts.push([key.slice(), value.slice()]);
     }
     for (const key of slice.deletes) deletes.push(key.slice());

@@ -136,7 +136,7 @@ export class MemberStorage {
    */
   async writeIdentity(identity: Identity): Promise<Identity> {
     const known = this.#identity;
-    assert(known === undefined || known.memberId === identity.memberId, 'an id is minted once');
+    assert(known === undefined || known.memberId === identity.memberId, 'the member ID must not change');
     await writeIdentity(this.#options.disk, identity);
     this.#identity = identity;
     return identity;
@@ -148,8 +148,8 @@ export class MemberStorage {
    */
   async openLog(): Promise<OpenedLog> {
     const { memberId, history, founders, version = FIRST_VERSION } = this.#identity ?? {};
-    assert(this.#opened === undefined, 'a log is opened once');
-    assert(memberId !== undefined && history !== undefined, 'a log belongs to a cluster');
+    assert(this.#opened === undefined, 'the log is already open');
+    assert(memberId !== undefined && history !== undefined, 'cannot open the log before the cluster is known');
     const { disk, databases } = this.#options;
     const identity = { memberId, clusterId: history.lineage, founders: founders! };
     const opened = await openWal(disk, { ...this.#options, ...identity });
@@ -174,7 +174,7 @@ export class MemberStorage {
    */
   async startOver(reason: string): Promise<OpenedLog> {
     const opened = this.#opened;
-    assert(opened !== undefined, 'only what was opened is set aside');
+    assert(opened !== undefined, 'the log must be open before starting over');
     const { log, recovered, checkpoints } = opened;
     const { hardStateIntact } = recovered;
     await log.quarantine(recovered.damage ?? reason, { hardStateIntact, startsOver: true });
@@ -220,7 +220,7 @@ async function beginAt(
 ): Promise<RecoveredLog> {
   const { log, recovered } = opened;
   const isIntact = recovered.hardState.term >= base.term && recovered.hardStateIntact;
-  const lost = `the log has not seen term ${base.term}, which the state has`;
+  const lost = `the log has no record of term ${base.term}, which the checkpoint has`;
   const damage = recovered.damage ?? (isIntact ? undefined : lost);
   if (damage !== undefined) await log.quarantine(damage, { hardStateIntact: isIntact });
   await log.reset(base, checkpoint);
@@ -244,5 +244,5 @@ function lastIndexOf(recovered: RecoveredLog): number {
 }
 
 function describeGap(index: number, base: SnapshotMeta): string {
-  return `the state ends at ${index}, and the log begins behind ${base.index}`;
+  return `the checkpoint ends at index ${index}, but the log starts after index ${base.index}`;
 }

@@ -108,7 +108,7 @@ export function encodeStoredMeta(meta: CheckpointMeta): Uint8Array {
 export function decodeStoredMeta(stored: Uint8Array): CheckpointMeta {
   const description = unsealed(stored);
   const meta = description && decodeCheckpointMeta(description);
-  if (meta === undefined) throw new StateDamage('the description of the checkpoint is damaged');
+  if (meta === undefined) throw new StateDamage('the checkpoint metadata is corrupt');
   return meta;
 }
 

@@ -219,7 +219,7 @@ class Wal {
    */
   async startedOver(): Promise<void> {
     const record = await readQuarantine(this.#disk, this.#current.number + 1);
-    assert(record !== undefined, 'starting over is part of a quarantine');
+    assert(record !== undefined, 'starting over requires a quarantine record');
     await writeQuarantine(this.#disk, { ...record, startsOver: false });
   }
 
@@ -256,7 +256,7 @@ class Wal {
 
   #add(batch: Batch, operation: Operation): void {
     const problem = this.#extent.apply(operation);
-    assert(problem === undefined, `the log cannot take this: ${problem}`);
+    assert(problem === undefined, `invalid log operation: ${problem}`);
     writeOperation(operation, batch.writer);
     if (operation.type === 'reset') batch.resetTo = this.#extent.position;
   }

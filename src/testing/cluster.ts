@@ -274,7 +274,7 @@ class MemoryCluster implements TestCluster {
     const failed = this.#members.find(({ failure }) => failure !== undefined);
     if (failed === undefined) return;
     const { name, failure } = failed;
-    throw new RollcallError('INTERNAL', `${name} had stopped by itself`, { cause: failure });
+    throw new RollcallError('INTERNAL', `${name} crashed unexpectedly`, { cause: failure });
   }
 
   /**
@@ -315,7 +315,7 @@ class MemoryCluster implements TestCluster {
 
   #describe(): string {
     const states = this.members.map(({ name, state }) => `${name} ${state}`).join(', ');
-    return `no member leads a majority within ${LEADER_WITHIN_MS / 1000} s: ${states}`;
+    return `no leader with a majority was elected within ${LEADER_WITHIN_MS / 1000} s: ${states}`;
   }
 
   #running(name: string): MemoryMember {
@@ -329,8 +329,8 @@ class MemoryCluster implements TestCluster {
     const found = this.#members.find((member) => member.name === name);
     if (found !== undefined) return found;
     const names = this.#members.map((member) => member.name).join(', ');
-    const there = names.includes(',') ? 'there are' : 'there is';
-    throw invalid(`no member is called "${name}": ${there} ${names}`);
+    const there = names.includes(',') ? 'the members are' : 'the only member is';
+    throw invalid(`unknown member "${name}": ${there} ${names}`);
   }
 
   #checkOpen(): void {

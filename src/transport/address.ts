@@ -22,7 +22,7 @@ export async function resolveHostPort(text: string): Promise<HostPort> {
  */
 export async function resolvePlaces(text: string): Promise<readonly HostPort[]> {
   const parsed = parseHostPort(text);
-  if (parsed === undefined) throw new RollcallError('INVALID_ARGUMENT', `not HOST:PORT: ${text}`);
+  if (parsed === undefined) throw new RollcallError('INVALID_ARGUMENT', `invalid address ${text}: expected HOST:PORT`);
   const { host: name, port } = parsed;
   if (isIP(name) !== 0) return [parsed];
   if (name === 'localhost') return [{ host: '127.0.0.1', port }];

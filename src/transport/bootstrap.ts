@@ -143,7 +143,7 @@ export class Meeting {
     if (!names.includes(self.name)) {
       throw invalid(`this member (${self.name}) is not among the initial members: ${names}`);
     }
-    if (new Set(names).size !== names.length) throw invalid(`a name stands twice in: ${names}`);
+    if (new Set(names).size !== names.length) throw invalid(`duplicate name among the initial members: ${names}`);
   }
 
   #others(): InitialMember[] {
@@ -186,7 +186,7 @@ export class Meeting {
       const there = `${answer.name} (${address})`;
       this.#checkCluster(answer, there);
       const history = historyOf(answer);
-      if (history === undefined) this.#missing.set(name, 'belongs to no cluster yet');
+      if (history === undefined) this.#missing.set(name, 'does not belong to a cluster yet');
       else this.#clusters.note(foundedOf(history, answer), there);
       return history === undefined;
     };
@@ -199,7 +199,7 @@ export class Meeting {
   /** Formats the error for a join address that does not respond. */
   #describe({ message }: Error): string {
     if (this.#options.initialMembers.length === 0) return message;
-    return `${message}: it may belong to a cluster; start it, or leave it out of --join if there is none yet`;
+    return `${message}: it may belong to a cluster; start it, or remove it from --join if no cluster exists yet`;
   }
 
   async #ask(member: InitialMember): Promise<void> {
@@ -224,13 +224,13 @@ export class Meeting {
     const { self, initialMembers } = this.#options;
     const there = `${member.name} (${member.peerAddress})`;
     this.#checkCluster(answer, there);
-    if (answer.memberId === self.id) throw invalid(`the address of ${there} is this member's own`);
+    if (answer.memberId === self.id) throw invalid(`the address of ${there} points to this member itself`);
     if (answer.name !== member.name) {
       throw invalid(`the member at ${member.peerAddress} is ${answer.name}, not ${member.name}`);
     }
     if (answer.protocolVersion !== PEER_PROTOCOL_VERSION) {
       throw invalid(
-        `${there} speaks peer protocol ${answer.protocolVersion}, not ${PEER_PROTOCOL_VERSION}`,
+        `${there} uses peer protocol version ${answer.protocolVersion}, expected ${PEER_PROTOCOL_VERSION}`,
       );
     }
     const history = historyOf(answer);
@@ -252,8 +252,7 @@ export class Meeting {
     const { cluster } = this.#options;
     if (clusterName === '' || clusterName === cluster) return;
     throw invalid(
-      `${there} belongs to a cluster called ${clusterName}, and this member to ${cluster}: ` +
-        `start it with --cluster ${clusterName} if it is one of them`,
+      `${there} belongs to cluster ${clusterName}, but this member is configured for ${cluster}: ` + `start it with --cluster ${clusterName} if it should be part of that cluster`,
     );
   }
 
@@ -271,8 +270,7 @@ export class Meeting {
         .join(',');
       throw new RollcallError(
         'WRONG_CLUSTER',
-        `the data directory is empty but the cluster already exists (${there} belongs to it); ` +
-          `start it with --join ${others} as well, and it takes its place as a new member`,
+        `the data directory is empty but the cluster already exists (${there} belongs to it); ` + `add --join ${others} to rejoin as a new member`,
       );
     }
     this.#clusters.note(founded, there);
@@ -300,8 +298,7 @@ export class Meeting {
     if (several !== undefined)
       return logger.warn(
         { event: 'join.ambiguous', clusters: several },
-        'members of several clusters answer: this one joins when only one of them is left, or named in --join and ' +
-          '--initial-members',
+        'members of several clusters responded: this member will join when only one cluster remains, ' + 'or when --join and --initial-members name only one',
       );
     const missing = Object.fromEntries(this.#missing);
     logger.info({ missing }, 'waiting for other members');
@@ -310,7 +307,7 @@ export class Meeting {
   async #pause(): Promise<void> {
     const { signal } = this.#options;
     await delay(ROUND_MS, undefined, signal === undefined ? {} : { signal }).catch((cause) => {
-      throw new RollcallError('ABORTED', 'the founding meeting was called off', { cause });
+      throw new RollcallError('ABORTED', 'cluster bootstrap was cancelled', { cause });
     });
   }
 }
@@ -408,13 +405,13 @@ export function describeDifference(
   const theirs = new Map(there.map((member) => [member.name, member.peerAddress]));
   for (const { name, peerAddress } of here) {
     const other = theirs.get(name);
-    if (other === undefined) differences.push(`${name} is only here`);
+    if (other === undefined) differences.push(`${name} is only in the local list`);
     else if (other !== peerAddress) {
-      differences.push(`${name} is at ${peerAddress} here and at ${other} there`);
+      differences.push(`${name} is at ${peerAddress} in the local list and at ${other} in the remote list`);
     }
     theirs.delete(name);
   }
-  for (const name of theirs.keys()) differences.push(`${name} is only there`);
+  for (const name of theirs.keys()) differences.push(`${name} is only in the remote list`);
   return differences.length === 0 ? undefined : differences.join('; ');
 }
 

@@ -99,10 +99,10 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
       const { code, text } = reason;
       reportAt = performance.now() + REPORT_MS;
       reason = undefined;
-      logger.info({ ...progress(), reason: text }, code === '' ? 'learning' : 'waiting to join');
+      logger.info({ ...progress(), reason: text }, code === '' ? 'catching up as a learner' : 'waiting to join');
     }
     await delay(ROUND_MS, undefined, { signal }).catch((cause) => {
-      throw new RollcallError('ABORTED', 'joining was called off', { cause });
+      throw new RollcallError('ABORTED', 'joining the cluster was cancelled', { cause });
     });
   }
 }
@@ -117,7 +117,7 @@ async function askNext(turn: number, options: JoinOptions): Promise<Answer> {
   const [own, others] = [new Set(addresses[0]), addresses.slice(1).flat()];
   const members = others.filter((address) => !own.has(address));
   if (members.length > 0) return askAt(members[turn % members.length]!, options);
-  const text = `no other member is to be found at ${via.join(', ')}`;
+  const text = `no other member found at ${via.join(', ')}`;
   return { code: 'UNAVAILABLE', text, settled: false };
 }
 
@@ -171,21 +171,21 @@ export function answerJoin(
   if (memberId === '' || !isNamed || parseHostPort(peerAddress) === undefined)
     return answer({
       code: status.INVALID_ARGUMENT,
-      details: 'a newcomer says who and where it is: a name, an id, and HOST:PORT',
+      details: 'a join request must include a valid member name, ID and HOST:PORT',
     });
   if (isLoopback(hostOf(peerAddress)) && !isLoopback(hostOf(from)))
     return answer({
       code: status.INVALID_ARGUMENT,
-      details: `${name} says that it is at ${peerAddress}, where only its own machine finds it: start it with --listen and its address`,
+      details: `${name} advertises the loopback address ${peerAddress}, which other machines cannot reach: start it with --listen and a reachable address`,
     });
   const member = { id: asMemberId(memberId), name, peerAddress };
   const host = plainAddress(hostOf(from));
   const by =
     proof === undefined
-      ? { actor: signature(name, [`ip:${host}`]), reason: 'joins without a proof' }
+      ? { actor: signature(name, [`ip:${host}`]), reason: 'joined without authentication' }
       : {
           actor: signature('', [memberNamed(name)]),
-          reason: `joins from ${host}, proven by ${proof}`,
+          reason: `joined from ${host}, authenticated by ${proof}`,
         };
   const joining = { action: 'join', member, by } as const;
   handler.changeMembers(joining, ASK_MS, ({ code, text, isSettled }) =>

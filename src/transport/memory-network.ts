@@ -176,7 +176,7 @@ export class MemoryNetwork {
     return new Promise((resolve, reject) => {
       this.options.schedule(this.options.policy.dialMs(from, to), () => {
         if (this.isOpen(from, to) && this.#members.has(to)) resolve();
-        else reject(new RollcallError('UNAVAILABLE', `no way from ${from} to ${to}`));
+        else reject(new RollcallError('UNAVAILABLE', `no route from ${from} to ${to}`));
       });
     });
   }
@@ -256,7 +256,7 @@ export class MemoryTransport implements Transport {
   }
 
   start(handler: TransportHandler): void {
-    assert(this.#handler === undefined, 'start is called once');
+    assert(this.#handler === undefined, 'start must be called only once');
     this.#handler = handler;
     for (const peer of this.#peers) this.dial(peer);
     this.#network.announce(this.id);
@@ -287,7 +287,7 @@ export class MemoryTransport implements Transport {
   ): AsyncGenerator<CheckpointChunk> {
     await this.#network.hop(this.id, from);
     const source = this.#network.find(from)?.serve(request);
-    if (source === undefined) throw new RollcallError('UNAVAILABLE', `${from} does not serve`);
+    if (source === undefined) throw new RollcallError('UNAVAILABLE', `${from} is not serving checkpoints`);
     try {
       for (;;) {
         const chunk = await nextChunk(source);
@@ -303,7 +303,7 @@ export class MemoryTransport implements Transport {
 
   async ask(to: MemberId, question: PassedQuestion, timeoutMs: number): Promise<Uint8Array> {
     const silence = new Promise<never>((_, reject) => {
-      const silent = new RollcallError('UNAVAILABLE', `no answer within ${timeoutMs} ms`);
+      const silent = new RollcallError('UNAVAILABLE', `timed out after ${timeoutMs} ms`);
       this.#network.options.schedule(timeoutMs, () => reject(silent));
     });
     return Promise.race([this.#askThere(to, question), silence]);
@@ -312,7 +312,7 @@ export class MemoryTransport implements Transport {
   async #askThere(to: MemberId, question: PassedQuestion): Promise<Uint8Array> {
     await this.#network.hop(this.id, to);
     const answer = await this.#network.find(to)?.asked(question);
-    if (answer === undefined) throw new RollcallError('UNAVAILABLE', `${to} does not answer`);
+    if (answer === undefined) throw new RollcallError('UNAVAILABLE', `${to} is not responding`);
     await this.#network.hop(to, this.id);
     return answer.slice();
   }
@@ -432,9 +432,9 @@ export class MemoryTransport implements Transport {
 /** Returns a copy of the next checkpoint chunk, as if read from a socket. */
 async function nextChunk(source: AsyncIterator<CheckpointChunk>): Promise<CheckpointChunk> {
   const next = await source.next().catch((cause) => {
-    throw new RollcallError('UNAVAILABLE', `checkpoint transfer: ${String(cause)}`, { cause });
+    throw new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${String(cause)}`, { cause });
   });
-  if (next.done === true) throw new RollcallError('UNAVAILABLE', 'transfer ended too early');
+  if (next.done === true) throw new RollcallError('UNAVAILABLE', 'the checkpoint transfer ended before its last chunk');
   const { meta, rows, done } = next.value;
   return { rows: rows.slice(), done, ...(meta === undefined ? {} : { meta: meta.slice() }) };
 }

@@ -85,9 +85,9 @@ export class Prover {
   get demand(): string {
     const { self, cluster } = this.#options;
     const [what, how] = this.#needsTls
-      ? ['show a certificate', '--tls-cert, --tls-key and --tls-ca']
+      ? ['present a certificate', '--tls-cert, --tls-key and --tls-ca']
       : ['know the join secret', '--join-secret-file'];
-    return `${self.name} speaks only to members of ${cluster} that ${what}: start them with ${how}`;
+    return `${self.name} accepts only members of ${cluster} that ${what}: start them with ${how}`;
   }
 
   /**
@@ -159,7 +159,7 @@ export class Prover {
 
   #judge(bytes: Uint8Array, socket: Socket, isDialed: boolean): Introduction {
     const who = decodeIntroduction(bytes);
-    if (who === undefined) throw new Refusal('the introduction cannot be read');
+    if (who === undefined) throw new Refusal('malformed introduction frame');
     const problem =
       this.#claimProblem(who) ??
       (socket instanceof TLSSocket ? certificateError(socket, who, isDialed) : undefined);
@@ -170,9 +170,9 @@ export class Prover {
   #claimProblem({ name, cluster, wanted, hasSecret }: Introduction): string | undefined {
     const { self, cluster: own } = this.#options;
     if (cluster !== own)
-      return `${name} is a member of a cluster called ${cluster}, ${self.name} of ${own}`;
+      return `${name} belongs to cluster ${cluster}, but ${self.name} belongs to ${own}`;
     if (wanted !== '' && wanted !== self.name)
-      return `${name} wants to speak with ${wanted}, and ${self.name} answers`;
+      return `${name} expected to reach ${wanted}, but reached ${self.name}`;
     if (hasSecret || !this.#needsSecret) return undefined;
     return `${self.name} has a join secret and ${name} has none: start both with the same --join-secret-file`;
   }
@@ -193,7 +193,7 @@ export class Prover {
   #check({ name }: Introduction, shown: Uint8Array, expected: Uint8Array): boolean {
     if (isProof(shown, expected)) return expected !== NO_PROOF;
     const { self, unproven } = this.#options;
-    const problem = `${name} has another join secret than ${self.name}: start both with the same --join-secret-file`;
+    const problem = `${name} and ${self.name} have different join secrets: start both with the same --join-secret-file`;
     if (this.#needsSecret) throw new Refusal(problem);
     unproven?.(problem);
     return false;
@@ -214,7 +214,7 @@ function provenBy(
 
 function expect(kind: FrameKind, frame: Frame): Uint8Array {
   if (frame.kind === kind) return frame.payload;
-  throw new Refusal(`${kind} must come next, not ${frame.kind}`);
+  throw new Refusal(`expected frame ${kind}, got ${frame.kind}`);
 }
 
 /**
@@ -325,7 +325,7 @@ export class Conversation {
     socket.on('close', this.#closed);
     socket.write(PREFACE);
     socket.resume();
-    const giveUp = (): void => this.#fail(new Error('no proof in time'));
+    const giveUp = (): void => this.#fail(new Error('peer authentication timed out'));
     this.#stopWaiting = afterSilence(timeoutMs, giveUp);
   }
 
@@ -377,7 +377,7 @@ export class Conversation {
   }
 
   #take(frame: Frame): string | undefined {
-    if (this.#heard !== undefined) return 'it speaks before it was answered';
+    if (this.#heard !== undefined) return 'the peer sent a handshake frame out of turn';
     this.#heard = frame;
     this.#wake();
     return undefined;
@@ -393,7 +393,7 @@ export class Conversation {
     this.#wake();
   };
 
-  readonly #closed = (): void => this.#fail(new Error('closed by the other side'));
+  readonly #closed = (): void => this.#fail(new Error('connection closed by the peer'));
 }
 
 /** Peers are always Rollcall members, so older TLS versions are not needed. */
@@ -422,10 +422,10 @@ function dialTls(
       reject(isTold ? new Refusal(dialProblem(error, nameOf(connection))) : error);
       connection.destroy();
     };
-    const giveUp = (): void => fail(new Error('no TLS handshake in time'));
+    const giveUp = (): void => fail(new Error('TLS handshake timed out'));
     const stopWaiting = afterSilence(timeoutMs, giveUp);
     socket.on('error', fail);
-    socket.once('close', () => fail(new Error('closed by the other side')));
+    socket.once('close', () => fail(new Error('connection closed by the peer')));
     socket.once('secureConnect', () => {
       stopWaiting();
       resolve(socket);
@@ -455,7 +455,7 @@ export function acceptTls({ source, secured, failed }: AcceptorOptions): TlsAcce
 }
 
 const nameOf = (socket: Socket): string =>
-  socket.remoteAddress === undefined ? 'the other side' : originOf(socket);
+  socket.remoteAddress === undefined ? 'the peer' : originOf(socket);
 
 /**
  * Returns an error message if the peer's certificate is untrusted or does not match its
@@ -473,9 +473,8 @@ function certificateError(
   }
   const identities = identitiesOf(shown.subjectaltname);
   if (proves(identities, { cluster, member: name })) return undefined;
-  const others = identities.map(memberUri).join(', ') || 'no member at all';
+  const others = identities.map(memberUri).join(', ') || 'no member';
   return (
-    `the certificate of ${name} is that of ${others}: a member called ${name} needs one for ` +
-    `rollcall://${cluster}/member/${name}, from \`rollcall cert member\``
+    `the certificate presented by ${name} is for ${others}: member ${name} needs a certificate for ` + `rollcall://${cluster}/member/${name}; create one with \`rollcall cert member\``
   );
 }

@@ -88,7 +88,7 @@ export async function listenForPeers(listen: string, calls: PeerCalls, prover: P
     whenSpoken(socket, (by) => {
       if (by === 'link' || by === 'introduction') return calls.link(socket, who);
       if (by === 'call') return injector.injectConnection(socket);
-      calls.refused({ peer: originOf(socket), reason: 'it speaks TLS, and this member does not' });
+      calls.refused({ peer: originOf(socket), reason: 'the peer uses TLS, but this member does not' });
       // Respond in plaintext, so that the peer's TLS library reports a recognizable "not TLS"
       // error.
       turnAway(socket, new Uint8Array());
@@ -115,10 +115,10 @@ export async function listenForPeers(listen: string, calls: PeerCalls, prover: P
 
 async function bind(listen: string, accept: (socket: Socket) => void): Promise<Listening> {
   if (parseHostPort(listen) === undefined)
-    throw new RollcallError('INVALID_ARGUMENT', `not HOST:PORT: ${listen}`);
+    throw new RollcallError('INVALID_ARGUMENT', `invalid address ${listen}: expected HOST:PORT`);
   return listenOnAll(listen, accept).catch((cause: NodeJS.ErrnoException) => {
     const taken = cause.code === 'EADDRINUSE';
-    const reason = taken ? 'another process listens on it already' : cause.message;
+    const reason = taken ? 'another process is already listening on it' : cause.message;
     const text = `peer address ${listen}: ${reason}`;
     throw new RollcallError('UNAVAILABLE', text, { cause, endpoint: listen });
   });
@@ -168,7 +168,7 @@ function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
     if (by === 'introduction') return void admit(socket);
     if (by === 'tls' || (prover.isOpen && !isEncrypted)) return welcome(socket, undefined);
     if (by === 'link') return void admit(socket);
-    refused({ peer: originOf(socket), reason: 'it called without a proof' });
+    refused({ peer: originOf(socket), reason: 'the peer made a gRPC call without authenticating' });
     refusing.take(socket);
   };
   const secured = (socket: Socket): void => whenSpoken(socket, (by) => take(socket, by));

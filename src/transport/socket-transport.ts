@@ -83,7 +83,7 @@ export type MeetOptions = Omit<
 > & { readonly maxSupportedVersion?: number };
 
 /** Error for a caller whose identity is no longer known because its connection has closed. */
-const GONE = 'its connection is gone';
+const GONE = "the caller's connection has closed";
 
 /**
  * Interval between searches for moved peers. It gives members that restart together time to
@@ -137,7 +137,7 @@ export class SocketTransport implements Transport {
   }
 
   get address(): string {
-    assert(this.#server !== undefined, 'transport does not listen yet');
+    assert(this.#server !== undefined, 'the transport is not listening yet');
     return this.#server.address;
   }
 
@@ -160,7 +160,7 @@ export class SocketTransport implements Transport {
    * exist. Call once, before `start`.
    */
   async meet(options: MeetOptions): Promise<Founded> {
-    assert(this.#meeting === undefined, 'meet is called once');
+    assert(this.#meeting === undefined, 'bootstrap must be called only once');
     const { self, logger } = this.#options;
     const { signal: wanted, maxSupportedVersion = KNOWN_VERSION, ...rest } = options;
     const { initialMembers, joinVia = [] } = options;
@@ -183,8 +183,8 @@ export class SocketTransport implements Transport {
   }
 
   start(handler: TransportHandler): void {
-    assert(this.#handler === undefined, 'start is called once');
-    assert(this.#history !== undefined, 'start comes after meet');
+    assert(this.#handler === undefined, 'start must be called only once');
+    assert(this.#history !== undefined, 'start must be called after bootstrap');
     this.#handler = handler;
     this.setPeers(this.#peers);
     void this.#seekPeers();
@@ -280,7 +280,7 @@ export class SocketTransport implements Transport {
     const peer = this.#peers.find(({ id }) => id === member);
     const history = this.#history;
     if (peer === undefined || history === undefined)
-      throw new RollcallError('UNAVAILABLE', `no address of member ${member}`);
+      throw new RollcallError('UNAVAILABLE', `no known address for member ${member}`);
     return { peer, history };
   }
 
@@ -290,7 +290,7 @@ export class SocketTransport implements Transport {
     const links = [...this.#links].map(([id, link]) => this.#dropLink(id, link));
     // Close the listener before the links, so that a peer's liveness probe finds the port closed.
     const closed = this.#server?.close();
-    for (const stream of this.#streams) stream.end('the member is closing');
+    for (const stream of this.#streams) stream.end('the member is shutting down');
     await Promise.all([closed, ...links]);
   }
 
@@ -351,7 +351,7 @@ export class SocketTransport implements Transport {
     if (kept.length < messages.length) {
       this.#options.logger.warn(
         { event: 'peer.misdirected', peer: from },
-        'dropped messages with a wrong address',
+        'dropped peer messages with a wrong sender or recipient',
       );
     }
     if (kept.length > 0) this.#handler!.receive(from, kept);
@@ -378,7 +378,7 @@ export class SocketTransport implements Transport {
 
   #reportRefused(why: Refused): void {
     if (this.#refusals.isNews(why, performance.now()))
-      this.#options.logger.error({ event: 'peer.refused', ...why }, 'refused the stream of a peer');
+      this.#options.logger.error({ event: 'peer.refused', ...why }, 'rejected an inbound peer connection');
   }
 
   #greeted(stream: AcceptedLink, peer: MemberId): void {
@@ -436,7 +436,7 @@ export class SocketTransport implements Transport {
     if (caller === undefined) return this.#prover.isOpen ? undefined : GONE;
     const known = this.#peers.find(({ id }) => id === caller.memberId)?.name;
     return known === undefined
-      ? `${caller.name} is no member here`
+      ? `${caller.name} is not a member of this cluster`
       : otherProblem(caller, caller, known);
   }
 
@@ -448,7 +448,7 @@ export class SocketTransport implements Transport {
     if (problem !== undefined) return answer({ code: status.PERMISSION_DENIED, details: problem });
     const [history, handler] = [this.#history, this.#handler];
     if (history === undefined || handler === undefined)
-      return answer({ code: status.UNAVAILABLE, details: 'it belongs to no cluster yet' });
+      return answer({ code: status.UNAVAILABLE, details: 'this member does not belong to a cluster yet' });
     const asked = { from: call.getPeer(), proof: caller?.by, history, handler };
     answerJoin(request, asked, answer);
   }

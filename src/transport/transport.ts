@@ -149,18 +149,18 @@ export function helloProblem(
   peer?: MemberId,
 ): string | undefined {
   if (hello.protocolVersion !== own.protocolVersion) {
-    return `peer protocol ${hello.protocolVersion}, here ${own.protocolVersion}`;
+    return `peer protocol version mismatch: remote ${hello.protocolVersion}, local ${own.protocolVersion}`;
   }
   if (areNamedApart(hello, own))
-    return `member of a cluster called ${hello.cluster}, here ${own.cluster}`;
+    return `cluster name mismatch: remote ${hello.cluster}, local ${own.cluster}`;
   const isMixed = hello.history === undefined || own.history === undefined;
   if (isMixed || !isSameHistory(hello.history, own.history)) {
     const [there, here] = [hello, own].map(({ history }) => history && historyToken(history));
-    return `member of cluster ${there ?? '(none)'}, here ${here ?? '(none)'}`;
+    return `cluster ID or epoch mismatch: remote ${there ?? '(none)'}, local ${here ?? '(none)'}`;
   }
-  if (hello.memberId === own.memberId) return 'a member met its own id';
+  if (hello.memberId === own.memberId) return 'the peer has the same member ID as this member';
   if (peer !== undefined && hello.memberId !== peer) {
-    return `member ${hello.memberId} (${hello.name}) answers where ${peer} was expected`;
+    return `expected member ${peer}, but reached ${hello.memberId} (${hello.name})`;
   }
   return undefined;
 }
@@ -178,9 +178,9 @@ export function otherProblem(
   if (proven === undefined) return undefined;
   const { name, memberId } = proven;
   if (said.memberId !== memberId || said.name !== name)
-    return `${name} (${memberId}) speaks as ${said.name} (${said.memberId})`;
+    return `${name} (${memberId}) claims to be ${said.name} (${said.memberId})`;
   if (known === undefined || known === name) return undefined;
-  return `${name} speaks with the id of ${known}`;
+  return `${name} uses the member ID of ${known}`;
 }
 
 /** Returns whether the cluster names differ. A hello without a cluster name matches any name. */

@@ -50,16 +50,16 @@ export function askDrain(service: ServiceRow, instances: readonly InstanceRow[])
   const what = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service.name}`;
   const isLast = left <= 0;
   put({
-    title: isLast ? `Nobody would serve ${service.name}` : `Drain ${what} in ${where()}?`,
+    title: isLast ? `No instance of ${service.name} would remain UP` : `Drain ${what} in ${where()}?`,
     body: isLast ? (
       <p>
-        {ids.length === 1 ? `${first} is` : 'These are'} the last of {service.name} in {where()}{' '}
-        that {ids.length === 1 ? 'is' : 'are'} UP. Callers would find nobody.
+        {ids.length === 1 ? `${first} is` : 'These are'} the last {ids.length === 1 ? 'instance' : 'instances'} of {service.name} in {where()}{' '}
+        that {ids.length === 1 ? 'is' : 'are'} UP. Callers would have no instance to call.
       </p>
     ) : (
       <>
         <p>
-          Callers send {ids.length === 1 ? 'it' : 'them'} nothing new within a second.{' '}
+          Callers stop sending {ids.length === 1 ? 'it' : 'them'} new requests within a second.{' '}
           {ids.length === 1 ? 'It keeps' : 'They keep'} running.{' '}
           <b>
             {counted(left, 'instance')} of {service.name} {left === 1 ? 'stays' : 'stay'} UP.
@@ -68,12 +68,12 @@ export function askDrain(service: ServiceRow, instances: readonly InstanceRow[])
         {ids.length > 1 && <p class="names">{ids.join(', ')}</p>}
       </>
     ),
-    choice: { label: 'For', options: HOLDS },
+    choice: { label: 'Duration', options: HOLDS },
     needsReason: () => true,
     ...(isLast ? { typed: service.name, isDangerous: true } : {}),
     command: ({ reason, choice }) =>
       command(['drain', ...names], { for: choice, reason: reason || 'REASON' }),
-    button: isLast ? 'Drain the last one' : `Drain ${ids.length === 1 ? first : ids.length}`,
+    button: isLast ? 'Drain anyway' : `Drain ${ids.length === 1 ? first : ids.length}`,
     act: (answers) => drain(service.name, ids, answers),
   });
 }
@@ -102,35 +102,35 @@ export async function undrain(service: string, ids: readonly string[]): Promise<
   try {
     for (const id of ids) await act('DELETE', pathOf(service, id, 'override'));
     const what = ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances`;
-    const text = `${what} ${ids.length === 1 ? 'shows its' : 'show their'} own state again.`;
+    const text = `${what} ${ids.length === 1 ? 'is' : 'are'} no longer drained or blocked.`;
     tell({ text, about: aboutOf(service, ids) });
   } catch (error) {
-    tell({ text: `Not undrained: ${(error as Error).message}`, isTrouble: true });
+    tell({ text: `Undrain failed: ${(error as Error).message}`, isTrouble: true });
   }
 }
 
 export function askTakeOff({ name }: ServiceRow, { id }: InstanceRow): void {
   put({
-    title: `Take ${name}/${id} off the roll in ${where()}?`,
-    body: <p>It still runs, and registers again at once unless you keep it away.</p>,
+    title: `Deregister ${name}/${id} in ${where()}?`,
+    body: <p>The instance keeps running, and registers again immediately unless you block it.</p>,
     choice: {
-      label: 'Keep it away for',
-      options: [['', 'not at all'], ...HOLDS.filter(([value]) => value !== '')],
+      label: 'Block for',
+      options: [['', 'Do not block'], ...HOLDS.filter(([value]) => value !== '')],
     },
     needsReason: ({ choice }) => choice !== '',
     command: ({ reason, choice }) =>
       command(['deregister', `${name}/${id}`], { for: choice, reason }),
-    button: `Take off ${id}`,
+    button: `Deregister ${id}`,
     isDangerous: true,
     act: async ({ reason, choice }) => {
       if (choice === '') {
         await act('DELETE', apiPath(['services', name, 'instances', id], { reason }));
-        return { text: `${name}/${id} is off the roll.` };
+        return { text: `${name}/${id} was deregistered.` };
       }
       await act('PUT', pathOf(name, id, 'override'), { action: 'deregister', for: choice, reason });
       return {
-        text: `${name}/${id} is off the roll, and kept away${untilText(choice)}.`,
-        way: { text: 'Let it back', go: () => void undrain(name, [id]) },
+        text: `${name}/${id} was deregistered and is blocked${untilText(choice)}.`,
+        way: { text: 'Unblock', go: () => void undrain(name, [id]) },
       };
     },
   });
@@ -164,23 +164,23 @@ export function askEndSession(session: {
 }): void {
   const id = `0x${session.id.toString(16)}`;
   put({
-    title: `End the session of ${session.label || id} in ${where()}?`,
+    title: `Revoke the session of ${session.label || id} in ${where()}?`,
     body: (
       <>
         <p>
-          It holds {counted(session.nodes, 'node')}, which {session.nodes === 1 ? 'goes' : 'go'}{' '}
-          now. Its client may open another session.
+          It owns {counted(session.nodes, 'node')}, which will be deleted{' '}
+          immediately. Its client may open another session.
         </p>
         <Held id={session.id} />
       </>
     ),
     needsReason: () => true,
     command: ({ reason }) => command(['sessions', 'revoke', id], { reason: reason || 'REASON' }),
-    button: 'End session',
+    button: 'Revoke session',
     isDangerous: true,
     act: async ({ reason }) => {
       await act('DELETE', apiPath(['sessions', String(session.id)], { reason }));
-      return { text: `The session of ${session.label || id} has ended.` };
+      return { text: `The session of ${session.label || id} was revoked.` };
     },
   });
 }

@@ -46,7 +46,7 @@ export async function ask(path: string, asking: Asking = {}): Promise<Response> 
     },
   }).catch((error: unknown) => {
     if (asking.signal?.aborted) throw error;
-    throw new Refusal('UNREACHABLE', 'The member does not answer.', isWrite);
+    throw new Refusal('UNREACHABLE', 'The member is not responding.', isWrite);
   });
   clearTimeout(timer);
   if (answer.ok) return answer;

@@ -19,12 +19,12 @@ import { Notes } from './toasts.js';
 import { ValuesPage } from './values.js';
 
 const NAMES: Readonly<Record<Page, string>> = {
-  overview: 'Now',
+  overview: 'Overview',
   services: 'Services',
-  values: 'Values',
+  values: 'Tree',
   events: 'Events',
   cluster: 'Cluster',
-  find: 'Find',
+  find: 'Search',
 };
 
 export function App() {
@@ -49,7 +49,7 @@ export function App() {
   return (
     <>
       <button type="button" class="skip" onClick={() => document.getElementById('main')!.focus()}>
-        To the contents
+        Skip to content
       </button>
       <Bar />
       <Troubles />

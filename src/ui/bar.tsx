@@ -14,9 +14,9 @@ import { storeSessionKey } from './session-keys.js';
 import { Sign } from './status-icons.js';
 
 const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
-  ['overview', 'Now'],
+  ['overview', 'Overview'],
   ['services', 'Services'],
-  ['values', 'Values'],
+  ['values', 'Tree'],
   ['events', 'Events'],
   ['cluster', 'Cluster'],
 ];
@@ -24,7 +24,7 @@ const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
 export function Tabs({ isBelow = false }: { readonly isBelow?: boolean }) {
   const { page } = place.value;
   return (
-    <nav class={isBelow ? 'tabs below' : 'tabs'} aria-label={isBelow ? 'Pages, below' : 'Pages'}>
+    <nav class={isBelow ? 'tabs below' : 'tabs'} aria-label={isBelow ? 'Pages (bottom bar)' : 'Pages'}>
       {TABS.map(([name, text]) => (
         <a key={name} href={hrefOf(name)} aria-current={page === name ? 'page' : undefined}>
           {isBelow && <Sign name={name} />}
@@ -77,8 +77,8 @@ function Search() {
       <input
         ref={field}
         type="search"
-        aria-label="Find a service, instance, host or value by its name"
-        placeholder="Find a name or host"
+        aria-label="Search services, instances, hosts and nodes by name"
+        placeholder="Search by name or host"
         value={page === 'find' ? (query.text ?? '') : ''}
         onInput={({ currentTarget }) => find(currentTarget.value)}
       />
@@ -95,12 +95,12 @@ function Liveness() {
     return (
       <p
         class="live"
-        title={`${member} said something last at this time. It tells each change at once`}
+        title={`Time of the last message from ${member}. Changes appear immediately`}
       >
         <i />
         Live{' '}
         <span class="detail">
-          {timeOfDay(heardLast.value)}, through {member}
+          {timeOfDay(heardLast.value)}, via {member}
         </span>
       </p>
     );
@@ -116,7 +116,7 @@ function Liveness() {
 }
 
 const SCHEMES = [
-  ['', 'As the system'],
+  ['', 'System'],
   ['light', 'Light'],
   ['dark', 'Dark'],
 ] as const;
@@ -153,7 +153,7 @@ function Menu() {
         box.current!.querySelector('summary')!.focus();
       }}
     >
-      <summary aria-label="Settings of this page">
+      <summary aria-label="Settings">
         <Sign name="more" />
       </summary>
       <div class="card">
@@ -161,14 +161,14 @@ function Menu() {
           <p>
             <b>{personOf(who)}</b>
             <br />
-            <span class="faint">{may?.operate ? 'may operate' : 'may look'}</span>{' '}
+            <span class="faint">{may?.operate ? 'operator' : 'read-only'}</span>{' '}
             <button type="button" onClick={signOut}>
               Sign out
             </button>
           </p>
         )}
         <Choice
-          label="Times"
+          label="Time zone"
           value={zone.value}
           options={[
             ['local', `Local, ${localZone}`],
@@ -177,7 +177,7 @@ function Menu() {
           choose={(value) => setZone(value as Zone)}
         />
         <Choice
-          label="Colours"
+          label="Theme"
           value={document.documentElement.dataset.scheme!}
           options={SCHEMES}
           choose={setScheme}

@@ -39,7 +39,7 @@ export function ClusterPage() {
       <dl class="numbers">
         <Figure name={sessionsInAll === 1 ? 'session' : 'sessions'} value={whole(sessionsInAll)} />
         <Figure name="nodes" value={whole(nodes)} />
-        <Figure name="watches here" value={whole(watches)} />
+        <Figure name="watches on this member" value={whole(watches)} />
       </dl>
       <Sessions view={view} />
     </>
@@ -58,10 +58,10 @@ function WhatToDo({ view }: { readonly view: ClusterView }) {
       <section class="card help">
         <h2>What to do</h2>
         <p>
-          All members answer.{' '}
+          All members are responding.{' '}
           {!hasLeader &&
-            'If they find no leader within some seconds, they do not reach each other. '}
-          This looks at disks, clocks and the ways between them:
+            'If they do not elect a leader within a few seconds, they cannot reach each other. '}
+          This command checks their disks, clocks and connectivity:
         </p>
         <Command text="rollcall doctor" />
       </section>
@@ -71,19 +71,19 @@ function WhatToDo({ view }: { readonly view: ClusterView }) {
     <section class="card help">
       <h2>What to do</h2>
       <p>
-        Most often a process is down, and catches up by itself once it runs again. On the machine of{' '}
-        {absent.join(' and of ')}:
+        Usually the process is down, and catches up automatically when restarted. On the host of{' '}
+        {absent.join(' and ')}:
       </p>
       <Command text="systemctl status rollcall" />
       {hasLeader ? (
         <>
-          <p>If that machine is lost for good, before another takes its place:</p>
+          <p>If that host is permanently lost, remove the member before adding a replacement:</p>
           <Command text={command(['members', 'remove', absent[0]!])} />
         </>
       ) : (
         <>
           <p>
-            Only if the disks of most members are lost for good, go on with those that are left:
+            Only if a majority of the disks are permanently lost, recover from the remaining members:
           </p>
           <Command text="rollcall recover --help" />
         </>
@@ -115,7 +115,7 @@ function Member({ member }: { readonly member: MemberRow }) {
 function Sessions({ view }: { readonly view: ClusterView }) {
   const { sessions, sessionsInAll, frame } = view;
   if (sessions === undefined) return null;
-  if (sessions.length === 0) return <p class="faint">Nobody has a session.</p>;
+  if (sessions.length === 0) return <p class="faint">There are no sessions.</p>;
   return (
     <section>
       <h2>Sessions</h2>
@@ -124,11 +124,11 @@ function Sessions({ view }: { readonly view: ClusterView }) {
           <tr>
             <th>Client</th>
             <th class="wide">Session</th>
-            <th class="wide">Through</th>
+            <th class="wide">Member</th>
             <th class="wide">Opened</th>
-            <th class="number">Holds</th>
+            <th class="number">Owns</th>
             <th>
-              <span class="aloud">What can be done</span>
+              <span class="aloud">Actions</span>
             </th>
           </tr>
         </thead>
@@ -136,8 +136,8 @@ function Sessions({ view }: { readonly view: ClusterView }) {
           {sessions.map((session) => (
             <tr key={session.id}>
               <th scope="row">
-                <bdi>{session.label || 'without a name'}</bdi>
-                {session.isDetached && <span class="faint"> disconnected: it ends soon</span>}
+                <bdi>{session.label || 'unnamed'}</bdi>
+                {session.isDetached && <span class="faint"> disconnected: expires soon</span>}
               </th>
               <td class="wide code">{session.name}</td>
               <td class="wide">{session.member}</td>
@@ -148,7 +148,7 @@ function Sessions({ view }: { readonly view: ClusterView }) {
               <td class="does">
                 {frame.may.operate && (
                   <Act go={() => askEndSession(session)}>
-                    End<span class="aloud"> the session of {session.label || session.name}</span>
+                    Revoke<span class="aloud"> the session of {session.label || session.name}</span>
                   </Act>
                 )}
               </td>
@@ -159,7 +159,7 @@ function Sessions({ view }: { readonly view: ClusterView }) {
       {sessionsInAll > sessions.length && (
         <p class="pages">
           {whole(sessions.length)} of {whole(sessionsInAll)}. <code>rollcall sessions</code> lists
-          all.
+          all of them.
         </p>
       )}
     </section>

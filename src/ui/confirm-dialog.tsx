@@ -115,7 +115,7 @@ function QuestionBox({ question }: { readonly question: Question }) {
         <fieldset disabled={isWriting.value}>
           <Fields question={question} typed={typed} choice={choice} />
           <Field
-            label={isExplained ? 'Reason' : 'Reason, if you like'}
+            label={isExplained ? 'Reason' : 'Reason (optional)'}
             text={reason}
             isRequired={isExplained}
           />
@@ -130,10 +130,10 @@ function QuestionBox({ question }: { readonly question: Question }) {
             class={question.isDangerous ? 'main danger' : 'main'}
             disabled={isWriting.value || !isTyped || !canAct.value}
           >
-            {isWriting.value ? 'Being written …' : button}
+            {isWriting.value ? 'Applying …' : button}
           </button>
         </div>
-        <p class="as-command">The same as a command</p>
+        <p class="as-command">Equivalent command</p>
         <Command text={question.command(answers)} />
       </form>
     </dialog>
@@ -153,7 +153,7 @@ function Fields({ question, typed, choice }: Besides) {
   return (
     <>
       {question.typed !== undefined && (
-        <Field label={`Type “${question.typed}” to do it all the same`} text={typed} />
+        <Field label={`Type “${question.typed}” to confirm`} text={typed} />
       )}
       {question.choice && <Select {...question.choice} value={choice.value} choose={choose} />}
     </>
@@ -170,13 +170,13 @@ function Refused({ refusal }: { readonly refusal: Refusal }) {
       <Sign name="risk" />
       {refusal.isUnknown ? (
         <span>
-          We do not know whether it happened. {refusal.message}{' '}
+          The change may or may not have been applied. {refusal.message}{' '}
           <button type="button" onClick={lookAgain}>
-            Look again
+            Refresh
           </button>
         </span>
       ) : (
-        <span>Nothing has changed. {refusal.message}</span>
+        <span>The change was not applied. {refusal.message}</span>
       )}
     </p>
   );

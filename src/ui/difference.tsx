@@ -32,12 +32,12 @@ export function Difference({ before, after }: { readonly before: string; readonl
     };
   }, [before, after]);
   if (pairs.value === undefined) return <p class="faint">Comparing …</p>;
-  if (pairs.value.every(({ isSame }) => isSame)) return <p class="faint">Both are the same.</p>;
+  if (pairs.value.every(({ isSame }) => isSame)) return <p class="faint">No differences.</p>;
   return (
     <div class="difference">
       {shortened(pairs.value).map((piece) =>
         typeof piece === 'number' ? (
-          <p key={`same ${piece}`}>{piece} lines are the same</p>
+          <p key={`same ${piece}`}>{piece} unchanged lines</p>
         ) : (
           <PairLine key={`${piece.old?.number} ${piece.new?.number}`} pair={piece} />
         ),

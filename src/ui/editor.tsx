@@ -62,7 +62,7 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
     <section class="card editor">
       {isOvertaken && <Overtaken view={view} draft={draft} />}
       <label>
-        <span class="aloud">What {path} is to hold</span>
+        <span class="aloud">New value of {path}</span>
         <textarea
           class="code"
           spellcheck={false}
@@ -84,7 +84,7 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
           </button>
         )}
         <button type="button" onClick={() => keep(path, undefined)}>
-          {isChanged(draft) ? 'Throw away' : 'Close'}
+          {isChanged(draft) ? 'Discard' : 'Close'}
         </button>
         <button
           type="button"
@@ -92,7 +92,7 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
           disabled={!canAct.value || isOvertaken || (over !== undefined && !isChanged(draft))}
           onClick={save}
         >
-          See the difference, and save
+          Review and save
         </button>
       </div>
     </section>
@@ -101,15 +101,15 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
 
 function Overtaken({ view, draft }: { readonly view: ValuesView; readonly draft: Draft }) {
   const { path, value } = view;
-  const who = personOf(value?.who ?? '') || 'Somebody';
+  const who = personOf(value?.who ?? '') || 'Another client';
   if (value === undefined) {
     return (
       <div class="refused" role="alert">
         <Sign name="risk" />
         <p>
-          <b>{path} was deleted while you were writing.</b> Your text is here.{' '}
+          <b>{path} was deleted while you were editing.</b> Your draft has been kept.{' '}
           <button type="button" onClick={() => keep(path, { ...draft, over: undefined })}>
-            Create it anew
+            Create it again
           </button>
         </p>
       </div>
@@ -122,16 +122,16 @@ function Overtaken({ view, draft }: { readonly view: ValuesView; readonly draft:
       <div>
         <p>
           <b>
-            {who} saved version {version} while you were writing.
+            {who} saved version {version} while you were editing.
           </b>{' '}
-          Nothing was overwritten. This is what changed there:
+          Nothing was overwritten. These are their changes:
         </p>
         <Difference before={draft.over?.text ?? ''} after={text} />
         <button
           type="button"
           onClick={() => keep(path, { ...draft, over: { text, revision, version } })}
         >
-          I have seen it: go on from version {version}
+          Continue from version {version}
         </button>
       </div>
     </div>

@@ -49,7 +49,7 @@ function Elsewhere() {
   if (others.length === 0) return null;
   return (
     <p>
-      The same page at{' '}
+      Open this page on{' '}
       {others.map(({ name, url }, i) => (
         <span key={name}>
           {i > 0 && ' · '}
@@ -64,9 +64,9 @@ function Retry() {
   const left = Math.ceil((retryAt.value - clock.value) / 1_000);
   return (
     <>
-      {left > 0 ? `Next try in ${left} s. ` : 'Trying … '}
+      {left > 0 ? `Retrying in ${left} s. ` : 'Retrying … '}
       <button type="button" onClick={tryNow}>
-        Try now
+        Retry now
       </button>
     </>
   );
@@ -77,7 +77,7 @@ function NobodyThere() {
   return (
     <Banner kind="broken">
       <p>
-        <b>The member that showed this page does not answer.</b> <Retry />
+        <b>The member that served this page is not responding.</b> <Retry />
       </p>
     </Banner>
   );
@@ -91,7 +91,7 @@ function NotLive() {
         <b>
           Not live since <Moment at={since} key={since} /> ({span(memberClock.value - since)}).
         </b>{' '}
-        {frame.value!.member} does not answer. What you see below is what it said last. <Retry />
+        {frame.value!.member} is not responding. The data below may be stale. <Retry />
       </p>
       <Elsewhere />
     </Banner>
@@ -104,11 +104,11 @@ function NoLeader({ since }: { readonly since: number }) {
     <Banner kind="broken">
       <p>
         <b>
-          {member} has no leader since <Moment at={since} key={since} /> (
+          {member} has had no leader since <Moment at={since} key={since} /> (
           {span(memberClock.value - since)}).
         </b>{' '}
-        Nothing can be changed, and this list may be old. Callers go on with the lists they have.
-        Next: <code>systemctl status rollcall</code> on the members that do not answer.
+        Writes are unavailable, and this data may be stale. Callers keep using their cached lists.
+        Run <code>systemctl status rollcall</code> on the members that are not responding.
       </p>
       <Elsewhere />
     </Banner>
@@ -116,8 +116,8 @@ function NoLeader({ since }: { readonly since: number }) {
 }
 
 const REFUSALS: Readonly<Record<string, string>> = {
-  DENIED: 'You may not see this from here.',
-  NO_NODE: 'There is nothing here.',
+  DENIED: 'Permission denied.',
+  NO_NODE: 'Not found.',
 };
 
 /**
@@ -130,7 +130,7 @@ function Refused({ refusal }: { readonly refusal: Refusal }) {
   return (
     <Banner kind="risk">
       <p>
-        <b>{REFUSALS[code] ?? 'The member cannot tell it now.'}</b> {withCode(asSentence(message))}
+        <b>{REFUSALS[code] ?? 'The member cannot serve this view right now.'}</b> {withCode(asSentence(message))}
       </p>
     </Banner>
   );
@@ -149,17 +149,17 @@ function Open() {
   return (
     <Banner kind="note">
       <p>
-        This cluster is open: programs that reach it may change everything.
+        Access control is not enforced: any client that can reach this cluster can change anything.
         {!may.write &&
-          ' From here you can only look. On the member’s own machine the page does more.'}
+          ' The web UI is read-only from this machine. Open it on the member’s own machine to make changes.'}
       </p>
       <details class="closing">
-        <summary>How to close it, or let some only look</summary>
-        <p>Be its admin first. This prints a token, to be kept in ROLLCALL_TOKEN:</p>
+        <summary>How to restrict access or grant read-only access</summary>
+        <p>First create an admin token, and store it in ROLLCALL_TOKEN:</p>
         <Command text="rollcall access token create ann --role admin" />
-        <p>From then on whoever has no role is refused:</p>
+        <p>Then enforce access control, which rejects clients without a role:</p>
         <Command text="rollcall access mode enforce" />
-        <p>Who is only to look, as a support team, signs in here with a token of this kind:</p>
+        <p>Read-only users, such as a support team, sign in with a token like this:</p>
         <Command text="rollcall access token create support --role caller" />
       </details>
       <button
@@ -170,7 +170,7 @@ function Open() {
           remember('open', 'noted');
         }}
       >
-        Understood
+        Dismiss
       </button>
     </Banner>
   );

@@ -76,7 +76,7 @@ function Line({ time, kind, text, who, why, place, day }: Entry) {
       </span>
       {place && (
         <a href={hrefTo(place)}>
-          More<span class="aloud"> of {text}</span>
+          Details<span class="aloud"> of {text}</span>
           <Sign name="next" />
         </a>
       )}

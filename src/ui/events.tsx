@@ -12,8 +12,8 @@ import { Sign } from './status-icons.js';
 import { Moment } from './times.js';
 
 const KINDS = [
-  ['', 'everything'],
-  ['people', 'what people did'],
+  ['', 'all events'],
+  ['people', 'operator actions'],
   ['instances', 'instances'],
   ['members', 'members'],
 ] as const;
@@ -28,30 +28,30 @@ export function EventsPage() {
       <div class="head">
         <h1>Events</h1>
         <p class="faint">
-          of instances and members since <Moment at={since} key={since} />
+          Instance and member events since <Moment at={since} key={since} />
         </p>
       </div>
       <div class="filters">
-        <Filter label="Find by name, host or person" />
+        <Filter label="Filter by name, host or actor" />
         <Pick label="Show" name="kind" options={KINDS} />
       </div>
       {silent.length > 0 && (
         <p class="refused">
           <Sign name="risk" />
-          {silent.join(', ')} did not answer: something may be missing here.
+          {silent.join(', ')} did not respond: some events may be missing.
         </p>
       )}
       {unseen !== '' && <p class="faint">{unseen}</p>}
       {happenings.length === 0 ? (
         <p class="empty">
-          <b>{find === '' ? 'Nothing has happened.' : `Nothing matches “${find}”.`}</b>{' '}
-          {(find !== '' || kind !== '') && <a href={hrefOf('events')}>Show everything</a>}
+          <b>{find === '' ? 'No recent events.' : `Nothing matches “${find}”.`}</b>{' '}
+          {(find !== '' || kind !== '') && <a href={hrefOf('events')}>Show all events</a>}
         </p>
       ) : (
         <Happenings list={happenings} subject={`${kind} ${find} ${before}`} />
       )}
       <p class="pages">
-        {before !== '' && <a href={hrefOf('events', [], { kind, find })}>The latest</a>}
+        {before !== '' && <a href={hrefOf('events', [], { kind, find })}>Latest</a>}
         {hasMore && (
           <a href={hrefOf('events', [], { kind, find, before: String(happenings.at(-1)!.time) })}>
             Earlier

@@ -19,9 +19,9 @@ export function FindPage() {
   if (text.trim() === '') {
     return (
       <>
-        <h1>Find</h1>
+        <h1>Search</h1>
         <p class="faint">
-          Type a part of a name, a host or a port. What values hold is searched in their folder.
+          Type part of a name, host or port. To search node contents, open their parent in the Tree tab.
         </p>
       </>
     );
@@ -37,11 +37,11 @@ export function FindPage() {
       </h1>
       {isNothing && !isEarlier && (
         <div class="empty">
-          <b>Nothing here is called “{text}”</b>, and nobody of that name, host or port has left of
-          late.
+          <b>Nothing is named “{text}”</b>, and no instance with that name, host or port has left
+          recently.
           <p>
-            If it is a server that runs, it has not registered in {cluster}, namespace {namespace}.
-            This does it, and shows what stands in its way:
+            If it is a running server, it has not registered in {cluster}, namespace {namespace}.
+            This command registers it and reports any errors:
           </p>
           <Command text={command(['register', 'SERVICE', '--port', 'PORT', '--', 'ITS-COMMAND'])} />
         </div>
@@ -64,14 +64,14 @@ export function FindPage() {
         })}
       />
       <Links
-        title="Values"
+        title="Nodes"
         links={values.map((path) => {
           return { text: path, href: hrefOf('values', namesOf(path)), sign: 'values' };
         })}
       />
       {happenings.length > 0 && (
         <section>
-          <h2>What happened</h2>
+          <h2>Events</h2>
           <Happenings list={happenings} subject={text} />
         </section>
       )}
@@ -83,7 +83,7 @@ function Gone({ view }: { readonly view: FindView }) {
   if (view.gone.length === 0) return null;
   return (
     <section>
-      <h2>Not here any more</h2>
+      <h2>Departed instances</h2>
       <ul class="left">
         {view.gone.map(({ service, id, address, port, time, text }) => (
           <li key={`${service}/${id}`}>

@@ -59,16 +59,16 @@ export function CallNumbers({ calls, silent }: Telling) {
   const missing = silent.length > 0 && (
     <p class="refused">
       <Sign name="risk" />
-      {silent.join(' and ')} {silent.length === 1 ? 'does' : 'do'} not answer. What callers told{' '}
-      {silent.length === 1 ? 'it' : 'them'} is missing here.
+      {silent.join(' and ')} {silent.length === 1 ? 'is' : 'are'} not responding. Calls reported to{' '}
+      {silent.length === 1 ? 'it' : 'them'} are not included.
     </p>
   );
   if (calls === undefined) {
     if (missing) return missing;
     return (
       <p class="faint">
-        No caller reports how its calls go. Those that use <code>run</code> of the SDK do by
-        themselves.
+        No caller reports call statistics. Callers that use the SDK's <code>run</code> report them
+        automatically.
       </p>
     );
   }
@@ -77,14 +77,14 @@ export function CallNumbers({ calls, silent }: Telling) {
   return (
     <>
       <dl class="numbers">
-        <Figure name="a second" value={rate(perSecond)} />
+        <Figure name="req/s" value={rate(perSecond)} />
         <Figure name={`failed (${share(failedShare)})`} value={whole(failures)} isBad={isFailing} />
         <Figure name="median" value={describeLatency(medianMs)} />
-        <Figure name="99 % within" value={describeLatency(p99Ms)} />
-        <Figure name="slowest" value={describeLatency(maxMs)} />
+        <Figure name="p99" value={describeLatency(p99Ms)} />
+        <Figure name="max" value={describeLatency(maxMs)} />
       </dl>
       <p class="faint">
-        In the last minute, as {counted(callers, 'caller')} {callers === 1 ? 'tells' : 'tell'}
+        Last minute, reported by {counted(callers, 'caller')}
       </p>
       {missing}
     </>

@@ -49,11 +49,11 @@ export function Instances({ view, isEarlier }: Listing<ServiceView>) {
             <th class="wide">Address</th>
             <th class="wide">Zone</th>
             <th class="wide">Version</th>
-            <th class="wide">Joined</th>
+            <th class="wide">Registered</th>
             {hasCalls && <th class="wide number">Failed</th>}
-            {hasCalls && <th class="wide number">99 %</th>}
+            {hasCalls && <th class="wide number">p99</th>}
             <th>
-              <span class="aloud">What can be done</span>
+              <span class="aloud">Actions</span>
             </th>
           </tr>
         </thead>
@@ -69,7 +69,7 @@ export function Instances({ view, isEarlier }: Listing<ServiceView>) {
             {group !== '' && (
               <tr class="group">
                 <th colSpan={9} scope="rowgroup">
-                  {group === 'address' ? 'host' : group} {name || 'not said'}{' '}
+                  {group === 'address' ? 'host' : group} {name || 'not set'}{' '}
                   <span class="faint">{groupText(members)}</span>
                   {view.frame.may.operate && <DrainGroup view={view} rows={members} />}
                 </th>
@@ -98,7 +98,7 @@ export function Nobody({ name }: { readonly name: string }) {
   return (
     <div class="empty">
       <p>
-        <b>Nobody serves {name} now.</b> If it is not needed any more, take it off the list:
+        <b>{name} has no instances.</b> If the service is no longer needed, delete it:
       </p>
       <Command text={command(['tree', 'rm', `/services/${name}`])} />
     </div>
@@ -208,7 +208,7 @@ function Word({ override }: { readonly override: NonNullable<InstanceRow['overri
   const { action, who, why, until } = override;
   return (
     <p class="word-of">
-      {action === 'drain' ? 'drained' : 'kept away'} by {personOf(who)}
+      {action === 'drain' ? 'drained' : 'blocked'} by {personOf(who)}
       {why && <>: “{why}”</>}
       {until > 0 && (
         <>
@@ -255,14 +255,14 @@ function Details({ row, view }: { readonly row: InstanceRow; readonly view: Serv
         <Fact name="Version" text={version} />
         <Fact name="Weight" text={String(weight)} />
         <div>
-          <dt>Joined</dt>
+          <dt>Registered</dt>
           <dd>
             <Moment at={joined} key={joined} />
           </dd>
         </div>
         <Fact
           name="Session"
-          text={session === 0 ? 'none: it is static' : `0x${session.toString(16)}`}
+          text={session === 0 ? 'none (static registration)' : `0x${session.toString(16)}`}
         />
         {otherTags.map(([name, text]) => (
           <Fact key={name} name={name} text={text} />
@@ -272,9 +272,9 @@ function Details({ row, view }: { readonly row: InstanceRow; readonly view: Serv
         <p class="buttons">
           <label class="switch">
             <input type="checkbox" checked={marked.value.has(id)} onChange={toggle} />
-            Mark, to drain several together
+            Select for bulk drain
           </label>
-          <Act go={() => askTakeOff(service, row)}>Take off the roll</Act>
+          <Act go={() => askTakeOff(service, row)}>Deregister</Act>
         </p>
       )}
     </div>

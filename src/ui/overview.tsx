@@ -30,7 +30,7 @@ export function NowPage() {
   if (view.services === 0) return <NobodyYet view={view} />;
   return (
     <>
-      <h1 class="aloud">Now</h1>
+      <h1 class="aloud">Overview</h1>
       {view.problems.length === 0 ? <AllWell view={view} /> : <Problems view={view} />}
       <div class="two">
         <section class="card">
@@ -44,7 +44,7 @@ export function NowPage() {
       </div>
       <section>
         <div class="head">
-          <h2>Changed in the last 15 minutes</h2>
+          <h2>Changes in the last 15 minutes</h2>
           <a href={hrefOf('events')}>
             All events
             <Sign name="next" />
@@ -52,7 +52,7 @@ export function NowPage() {
         </div>
         <Timeline view={view} />
         {view.happenings.length === 0 ? (
-          <p class="faint">Nothing: nobody came, nobody left, and nobody changed anything.</p>
+          <p class="faint">No registrations, departures or operator actions.</p>
         ) : (
           <Happenings list={view.happenings} subject="overview" />
         )}
@@ -81,8 +81,8 @@ function AllWell({ view }: { readonly view: NowView }) {
       <div>
         <h2>
           {services === 1
-            ? 'The one service has what it needs.'
-            : `All ${whole(services)} services have what they need.`}
+            ? 'The only service is healthy.'
+            : `All ${whole(services)} services are healthy.`}
         </h2>
         <p>{survival}</p>
       </div>
@@ -100,11 +100,11 @@ function Problems({ view }: { readonly view: NowView }) {
       ))}
       {view.problemsInAll > view.problems.length && (
         <p>
-          <a href={hrefOf('services', [], { problems: 'true' })}>All {whole(view.problemsInAll)}</a>
+          <a href={hrefOf('services', [], { problems: 'true' })}>Show all {whole(view.problemsInAll)}</a>
         </p>
       )}
       {view.survival !== '' && !view.problems.some(isOfMembers) && (
-        <p class="faint">Rollcall itself is well. {view.survival}</p>
+        <p class="faint">The Rollcall cluster itself is healthy. {view.survival}</p>
       )}
     </section>
   );
@@ -235,13 +235,13 @@ function Timeline({ view }: { readonly view: NowView }) {
 function NobodyYet({ view }: { readonly view: NowView }) {
   return (
     <section class="start">
-      <h1>Nobody has called in yet.</h1>
-      <p>In a terminal on this machine:</p>
+      <h1>No services are registered.</h1>
+      <p>To register one, run this in a terminal on this machine:</p>
       <Command text="npx --no rollcall register hello --port 8000 -- python3 -m http.server 8000" />
-      <p>This page shows it within a second.</p>
+      <p>It will appear on this page within a second.</p>
       <p class="faint">
         From code, in Node.js: <code>await connect().register('hello', server)</code>. In any other
-        language one call of gRPC does it, or one <code>PUT</code> over HTTP.
+        language, use a single gRPC call or a single <code>PUT</code> over HTTP.
       </p>
       <p class="faint">{view.survival}</p>
     </section>

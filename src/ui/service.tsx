@@ -23,7 +23,7 @@ export function ServicePage({ name }: { readonly name: string }) {
   const level = levelOf(service);
   const tabs: readonly (readonly [string, string])[] = [
     ['', `Instances ${whole(service.instances)}`],
-    ['left', `Left lately ${whole(gone.length)}`],
+    ['left', `Recent departures ${whole(gone.length)}`],
     ...(callers === undefined ? [] : [['callers', `Callers ${whole(callers.length)}`] as const]),
     ['settings', 'Settings'],
   ];
@@ -57,7 +57,7 @@ export function ServicePage({ name }: { readonly name: string }) {
           <CallNumbers calls={service.calls} silent={view.callsSilent} />
         </section>
       )}
-      <nav class="parts" aria-label={`Parts of ${name}`}>
+      <nav class="parts" aria-label={`Sections of ${name}`}>
         {tabs.map(([value, text]) => (
           <a
             key={value}
@@ -85,7 +85,7 @@ const STATES = [
 ] as const;
 
 const GROUPS = [
-  ['', 'nothing'],
+  ['', 'none'],
   ['zone', 'zone'],
   ['version', 'version'],
   ['address', 'host'],
@@ -101,7 +101,7 @@ function InstancesPart({ view, isEarlier }: Listing<ServiceView>) {
   return (
     <>
       <div class="filters">
-        <Filter label="Find by name, address or tag" />
+        <Filter label="Filter by name, address or tag" />
         <Pick label="State" name="state" options={STATES} />
         <Pick label="Group by" name="group" options={GROUPS} />
         <span class="right">
@@ -120,8 +120,8 @@ function InstancesPart({ view, isEarlier }: Listing<ServiceView>) {
       <Instances view={view} isEarlier={isEarlier} />
       {matching > instances.length && (
         <p class="pages">
-          {whole(instances.length)} of {whole(matching)} shown. Narrow the list, or{' '}
-          <code>{command(['instances', service.name])}</code> lists all.
+          {whole(instances.length)} of {whole(matching)} shown. Narrow the filter, or run{' '}
+          <code>{command(['instances', service.name])}</code> to list all.
         </p>
       )}
     </>
@@ -133,7 +133,7 @@ function Marked({ view }: { readonly view: ServiceView }) {
   if (chosen.length === 0) return null;
   return (
     <p class="chosen">
-      {counted(chosen.length, 'instance')} marked
+      {counted(chosen.length, 'instance')} selected
       <Act go={() => askDrain(view.service, chosen)}>Drain {chosen.length}</Act>
       <button
         type="button"
@@ -142,7 +142,7 @@ function Marked({ view }: { readonly view: ServiceView }) {
           marked.value = new Set();
         }}
       >
-        Mark none
+        Clear selection
       </button>
     </p>
   );
@@ -155,18 +155,18 @@ function Left({ view }: { readonly view: ServiceView }) {
     return (
       <div class="empty">
         <p>
-          <b>Nobody has left {name} in the last 15 minutes.</b>
+          <b>No instance has left {name} in the last 15 minutes.</b>
         </p>
         {expected > instances && (
           <>
             <p>
-              {counted(instances, 'instance')} {instances === 1 ? 'is' : 'are'} there, and{' '}
-              {whole(expected)} are to be UP. If {whole(instances)} will do, say so:
+              {counted(instances, 'instance')} {instances === 1 ? 'is' : 'are'} registered, but{' '}
+              {whole(expected)} are expected to be UP. If {whole(instances)} is enough, change the expected count:
             </p>
             <Command text={command(['services', 'set', name], { expect: String(instances) })} />
           </>
         )}
-        <p>Who left before, and why:</p>
+        <p>To see earlier departures and their reasons:</p>
         <Command text={command(['why', name])} />
       </div>
     );
@@ -203,7 +203,7 @@ function Departed({ rows }: { readonly rows: readonly GoneRow[] }) {
           </h3>
         ))}
         <p>
-          {isBack && <b>{rows.length === 1 ? 'It is back.' : 'They are back.'}</b>} {text}
+          {isBack && <b>{rows.length === 1 ? 'It has registered again.' : 'They have registered again.'}</b>} {text}
         </p>
         <p class="faint">
           {reason}, <Moment at={time} /> (<Age of={time} /> ago)
@@ -221,13 +221,13 @@ function Callers({ view }: { readonly view: ServiceView }) {
       {silent.length > 0 && (
         <p class="refused">
           <Sign name="risk" />
-          {silent.join(', ')} did not say who calls: there may be more.
+          {silent.join(', ')} did not respond: there may be more callers.
         </p>
       )}
       {callers.length === 0 ? (
         <p class="empty">
-          <b>Nobody watches {service.name} now.</b> Who asks over HTTP, by DNS or through a proxy is
-          not seen here.
+          <b>No client is watching {service.name}.</b> Clients that use HTTP, DNS or a proxy are
+          not listed here.
         </p>
       ) : (
         <table>
@@ -235,17 +235,17 @@ function Callers({ view }: { readonly view: ServiceView }) {
             <tr>
               <th>Caller</th>
               <th>Address</th>
-              <th class="wide">Its list</th>
+              <th class="wide">Instance list</th>
             </tr>
           </thead>
           <tbody>
             {callers.map(({ name, address, isBehind }) => (
               <tr key={`${name} ${address}`}>
                 <th scope="row">
-                  <bdi>{name || 'without a name'}</bdi>
+                  <bdi>{name || 'unnamed'}</bdi>
                 </th>
                 <td class="code">{address}</td>
-                <td class="wide faint">{isBehind ? 'behind: it reads slowly' : 'current'}</td>
+                <td class="wide faint">{isBehind ? 'lagging (slow client)' : 'current'}</td>
               </tr>
             ))}
           </tbody>
@@ -264,11 +264,11 @@ function Settings({ view }: { readonly view: ServiceView }) {
         <pre class="value">{settings}</pre>
       ) : (
         <p class="empty">
-          <b>{service.name} has no settings of its own.</b> Its callers balance as they were written
-          to.
+          <b>{service.name} has no settings of its own.</b> Its callers use the load balancing configured in their
+          code.
         </p>
       )}
-      <p class="faint">They are changed by a command:</p>
+      <p class="faint">To change the settings, use the CLI:</p>
       <Command text={command(['services', 'set', service.name], { expect: '3' })} />
     </>
   );

@@ -38,7 +38,7 @@ export function ServicesPage() {
         </p>
       </div>
       <div class="filters">
-        <Filter label="Find by name" />
+        <Filter label="Filter by name" />
         <label class="switch">
           <input
             type="checkbox"
@@ -47,9 +47,9 @@ export function ServicesPage() {
               refine({ problems: currentTarget.checked ? 'true' : '', from: '' })
             }
           />
-          Only those with a problem
+          Only unhealthy services
         </label>
-        <Pick label="Order" name="order" options={ORDERS} />
+        <Pick label="Sort" name="order" options={ORDERS} />
       </div>
       {view.rows.length === 0 ? (
         <NoneMatches view={view} find={find} />
@@ -65,17 +65,17 @@ function NoneMatches({ view, find }: { readonly view: ServicesView; readonly fin
   if (view.all === 0) {
     return (
       <p class="empty">
-        <b>Nobody has called in yet.</b> <a href={hrefOf('overview')}>How a server registers</a>
+        <b>No services are registered.</b> <a href={hrefOf('overview')}>How to register a service</a>
       </p>
     );
   }
   return (
     <p class="empty">
-      <b>{find === '' ? 'No service has a problem.' : `No service matches “${find}”.`}</b>{' '}
-      {whole(view.all)} are there.{' '}
+      <b>{find === '' ? 'All services are healthy.' : `No service matches “${find}”.`}</b>{' '}
+      {whole(view.all)} in total.{' '}
       {view.closest.length > 0 && (
         <>
-          Closest:{' '}
+          Did you mean:{' '}
           {view.closest.map((name) => (
             <a key={name} href={hrefOf('services', [name])}>
               {name}{' '}
@@ -108,8 +108,8 @@ function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly s
                 <th class="number wide">Calls/s</th>
                 <th class="number wide">Failed</th>
                 <th class="number wide">Median</th>
-                <th class="number wide">99 %</th>
-                <th class="number wide">Slowest</th>
+                <th class="number wide">p99</th>
+                <th class="number wide">Max</th>
               </>
             )}
           </tr>
@@ -129,7 +129,7 @@ function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly s
                 from: from > 200 ? `${from - 200}` : '',
               })}
             >
-              Those before
+              Previous
             </a>
           )}
           <span>

@@ -48,9 +48,9 @@ export function SignIn() {
       <button type="submit" class="main">
         Sign in
       </button>
-      <p class="faint">An admin makes a token with</p>
+      <p class="faint">An admin can create a token with:</p>
       <Command text="rollcall access token create ann --role operator" />
-      <p class="faint">Somebody who runs the command line needs none:</p>
+      <p class="faint">If you use the CLI, this opens the web UI without signing in:</p>
       <Command text="rollcall ui" />
     </form>
   );

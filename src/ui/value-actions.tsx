@@ -94,7 +94,7 @@ export function askSave({ path, text, over, saved }: Saving): void {
       const { version } = await write(path, text, { revision: over?.revision, reason });
       saved();
       return {
-        text: over === undefined ? `${path} is there.` : `Version ${version} of ${path} is saved.`,
+        text: over === undefined ? `${path} was created.` : `Version ${version} of ${path} was saved.`,
       };
     },
   });
@@ -106,7 +106,7 @@ export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuf
   if (old !== undefined && fresh !== undefined) return <Difference before={old} after={fresh} />;
   return (
     <p>
-      {describeSize(after.byteLength)} take the place of {describeSize(before.byteLength)}.
+      {describeSize(after.byteLength)} will replace {describeSize(before.byteLength)}.
     </p>
   );
 }
@@ -114,7 +114,7 @@ export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuf
 export async function askRestore(path: string, now: Value, past: ValueVersion): Promise<void> {
   const [old, present] = await Promise.all([bytesOf(path, past.revision), bytesOf(path)]);
   put({
-    title: `Write version ${past.version} of ${path} again, as version ${now.version + 1}?`,
+    title: `Restore version ${past.version} of ${path} as version ${now.version + 1}?`,
     body: <Replacing before={present} after={old} />,
     isWide: true,
     command: ({ reason }) => command(['tree', 'restore', path, String(past.revision)], { reason }),
@@ -122,7 +122,7 @@ export async function askRestore(path: string, now: Value, past: ValueVersion): 
     act: async ({ reason }) => {
       const { version } = await write(path, old, { revision: now.revision, reason });
       return {
-        text: `${path} is as it was in version ${past.version}. That is version ${version}.`,
+        text: `Version ${past.version} of ${path} was restored as version ${version}.`,
       };
     },
   });
@@ -130,10 +130,10 @@ export async function askRestore(path: string, now: Value, past: ValueVersion): 
 
 export function askReplace(path: string, now: Value, file: File): void {
   put({
-    title: `Write ${file.name} over ${path}?`,
+    title: `Replace the value of ${path} with ${file.name}?`,
     body: (
       <p>
-        {describeSize(file.size)} take the place of {describeSize(now.bytes)}, byte for byte.
+        {describeSize(file.size)} will replace {describeSize(now.bytes)}, byte for byte.
       </p>
     ),
     command: ({ reason }) =>
@@ -144,7 +144,7 @@ export function askReplace(path: string, now: Value, file: File): void {
     button: `Save version ${now.version + 1}`,
     act: async ({ reason }) => {
       const { version } = await write(path, file, { revision: now.revision, reason });
-      return { text: `Version ${version} of ${path} is saved.` };
+      return { text: `Version ${version} of ${path} was saved.` };
     },
   });
 }
@@ -154,13 +154,13 @@ export function askDelete({ path, value, children, hasMore }: ValuesView): void 
   const isTree = children.length > 0;
   const count = `${children.length}${hasMore ? ' or more' : ''}`;
   put({
-    title: `Delete ${path}${isTree ? ' and everything below it' : ''} in ${where()}?`,
+    title: `Delete ${path}${isTree ? ' and its subtree' : ''} in ${where()}?`,
     body: (
       <>
         {isTree && (
           <p>
-            {count} {children.length === 1 ? 'value stands' : 'values stand'} right below it, and
-            more may below those:{' '}
+            {count} {children.length === 1 ? 'child' : 'children'} will be deleted too, along with
+            any descendants:{' '}
             {children
               .slice(0, 10)
               .map((child) => namesOf(child.path).at(-1))
@@ -168,13 +168,13 @@ export function askDelete({ path, value, children, hasMore }: ValuesView): void 
             {children.length > 10 && ' …'}
           </p>
         )}
-        <p>It can be restored for as long as its history is kept.</p>
+        <p>It can be restored for as long as its value history is retained.</p>
       </>
     ),
     ...(isTree ? { typed: name } : {}),
     isDangerous: true,
     command: ({ reason }) => command(['tree', 'rm', ...(isTree ? ['-r'] : []), path], { reason }),
-    button: isTree ? `Delete ${name} and all below` : `Delete ${name}`,
+    button: isTree ? `Delete ${name} and its subtree` : `Delete ${name}`,
     act: (answers) => remove(path, { isTree, revision: value?.revision }, answers),
   });
 }
@@ -191,7 +191,7 @@ async function remove(
   const { nodes } = await answer.json();
   go(hrefOf('values', namesOf(path).slice(0, -1)));
   return {
-    text: `${counted(Number(nodes), 'value')} deleted: ${path}.`,
-    way: { text: 'See what was there', go: () => go(hrefOf('values', namesOf(path))) },
+    text: `${counted(Number(nodes), 'node')} deleted: ${path}.`,
+    way: { text: 'View history', go: () => go(hrefOf('values', namesOf(path))) },
   };
 }

@@ -25,7 +25,7 @@ export function ExportButton({ path }: { readonly path: string }) {
   };
   return (
     <button type="button" disabled={isReading.value} onClick={run}>
-      {isReading.value ? 'Being read …' : 'Export'}
+      {isReading.value ? 'Exporting …' : 'Export'}
     </button>
   );
 }
@@ -33,5 +33,5 @@ export function ExportButton({ path }: { readonly path: string }) {
 export function ImportButton() {
   const read = (file: File) =>
     void load().then(({ askImport }) => askImport(file).catch(told), told);
-  return <FileButton text="Import" name="Import a file of values" take={read} />;
+  return <FileButton text="Import" name="Import nodes from a file" take={read} />;
 }

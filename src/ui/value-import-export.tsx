@@ -56,7 +56,7 @@ async function list(
 
 function tooMuch(instead: string): Error {
   return new Error(
-    `That is more than ${describeSize(PAGE_FILE_BYTES_MAX)}. In a terminal: ${instead}`,
+    `The data is larger than ${describeSize(PAGE_FILE_BYTES_MAX)}. Use the CLI instead: ${instead}`,
   );
 }
 
@@ -75,9 +75,9 @@ export async function exportValues(path: string): Promise<void> {
   }
   const name = `${namesOf(path).at(-1) ?? frame.value?.cluster ?? 'values'}.jsonl`;
   saveFile(new Blob(lines), name);
-  const rest = hidden === 0 ? '' : ` Of ${whole(hidden)} you may not read all: that is missing.`;
+  const rest = hidden === 0 ? '' : ` You cannot fully read ${whole(hidden)} of the nodes, so the export is incomplete.`;
   tell({
-    text: `${counted(lines.length, 'value')} ${lines.length === 1 ? 'is' : 'are'} in ${name}.${rest}`,
+    text: `Exported ${counted(lines.length, 'node')} to ${name}.${rest}`,
     isTrouble: hidden > 0,
   });
 }
@@ -125,7 +125,7 @@ export async function askImport(file: File): Promise<void> {
   const asCommand = command(['tree', 'import', file.name]);
   if (file.size > PAGE_FILE_BYTES_MAX) throw tooMuch(asCommand);
   const text = textOf(await file.arrayBuffer());
-  if (text === undefined) throw new Error(`${file.name} is no text, so it is no export of values.`);
+  if (text === undefined) throw new Error(`${file.name} is not a text file, so it is not a tree export.`);
   const all = await compare(linesIn(text), asCommand);
   const special = all.filter(({ isSpecial, now }) => isSpecial && now === undefined);
   // Skip the subtrees of nodes that cannot be imported.
@@ -134,26 +134,26 @@ export async function askImport(file: File): Promise<void> {
   const differing = coming.filter(({ now, data }) => now !== undefined && !isSame(now.data, data));
   const same = coming.length - fresh.length - differing.length;
   if (fresh.length + differing.length + special.length === 0)
-    return tell({ text: `All ${counted(same, 'value')} of ${file.name} are there already.` });
+    return tell({ text: `All ${counted(same, 'node')} in ${file.name} already exist with the same values.` });
   const chosen = ({ choice }: Answers) => (choice === 'replace' ? [...fresh, ...differing] : fresh);
   put({
     title: `Import ${file.name} into ${frame.value?.cluster}?`,
     body: <Preview fresh={fresh} differing={differing} same={same} special={special} />,
     isWide: true,
-    ...(differing.length > 0 && { choice: { label: 'Those that differ', options: CHOICES } }),
+    ...(differing.length > 0 && { choice: { label: 'Nodes that differ', options: CHOICES } }),
     command: ({ choice }) =>
       command(['tree', 'import', file.name, ...(choice === 'replace' ? ['--overwrite'] : [])]),
     button: (answers) => {
       const count = chosen(answers).length;
-      return count === 0 ? 'Leave all as it is' : `Import ${counted(count, 'value')}`;
+      return count === 0 ? 'Import nothing' : `Import ${counted(count, 'node')}`;
     },
     act: (answers) => bring(chosen(answers), answers),
   });
 }
 
 const CHOICES = [
-  ['', 'stay as they are'],
-  ['replace', 'are replaced'],
+  ['', 'keep current values'],
+  ['replace', 'overwrite'],
 ] as const;
 
 const SHOWN_MAX = 10;
@@ -186,8 +186,8 @@ function Preview({ fresh, differing, special, same }: Comparison) {
       )}
       {special.length > 0 && (
         <p>
-          Left out with what is below them, since they have access lists or end by themselves, which
-          only the command can write: {namesIn(special)}
+          These nodes and their subtrees are skipped, because they have ACLs or expire automatically, which
+          only the CLI can import: {namesIn(special)}
         </p>
       )}
     </>
@@ -222,13 +222,13 @@ async function bring(coming: readonly Coming[], { reason }: Answers): Promise<No
       changes.push({ path, revision, before: now?.data });
     } catch (error) {
       if (changes.length === 0) throw error;
-      const done = `${whole(changes.length)} of ${counted(coming.length, 'value')}`;
+      const done = `${whole(changes.length)} of ${counted(coming.length, 'node')}`;
       const text = `Only ${done} were imported. ${path}: ${(error as Error).message}`;
       return { text, isTrouble: true, way };
     }
   }
-  const text = `${counted(coming.length, 'value')} imported.`;
-  return coming.length === 0 ? { text: 'Nothing has changed.' } : { text, way };
+  const text = `${counted(coming.length, 'node')} imported.`;
+  return coming.length === 0 ? { text: 'Nothing was imported.' } : { text, way };
 }
 
 /** Undoes an import in reverse order, so that children are deleted before their parents. */
@@ -242,8 +242,8 @@ async function takeBack(changes: readonly Change[]): Promise<void> {
         await ask(valuePath(path, { reason }), { method: 'DELETE', headers });
       }
     }
-    tell({ text: `${counted(changes.length, 'value')} as before the import.` });
+    tell({ text: `The import of ${counted(changes.length, 'node')} was undone.` });
   } catch (error) {
-    tell({ text: `Not all of the import is undone: ${(error as Error).message}`, isTrouble: true });
+    tell({ text: `The import was only partly undone: ${(error as Error).message}`, isTrouble: true });
   }
 }

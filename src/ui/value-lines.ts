@@ -67,8 +67,8 @@ export function linesIn(text: string): readonly Brought[] {
     try {
       return broughtBy(JSON.parse(line));
     } catch (error) {
-      const why = error instanceof SyntaxError ? 'it is no JSON' : (error as Error).message;
-      throw new Error(`Line ${i + 1} is no value: ${why}.`);
+      const why = error instanceof SyntaxError ? 'it is not valid JSON' : (error as Error).message;
+      throw new Error(`Line ${i + 1} is not a valid node: ${why}.`);
     }
   });
 }
@@ -78,7 +78,7 @@ function broughtBy(line: Partial<NodeLine> | null): Brought {
   if (typeof path !== 'string') throw new Error('it has no path');
   const problem = pathProblem(path);
   if (problem !== undefined) throw new Error(problem);
-  if (typeof data !== 'string') throw new Error('its data is no text');
+  if (typeof data !== 'string') throw new Error('its data is not a string');
   return {
     path,
     data: encoding === 'base64' ? decoded(data) : new TextEncoder().encode(data).buffer,
@@ -90,7 +90,7 @@ function decoded(data: string): ArrayBuffer {
   try {
     return bytesIn(data);
   } catch {
-    throw new Error('its data is no base64');
+    throw new Error('its data is not valid base64');
   }
 }
 

@@ -47,7 +47,7 @@ export function ValueCard({ view, value }: { readonly view: ValuesView; readonly
             {mayRead ? (
               <Contents view={view} value={value} whole={whole} compared={compared} />
             ) : (
-              <p>You may see that this value exists, not what it holds.</p>
+              <p>You can see that this node exists, but do not have permission to read its value.</p>
             )}
           </section>
         )}
@@ -113,7 +113,7 @@ function Contents({ view, value, whole, compared }: Shown) {
         {text !== undefined && <CopyButton text={text} what="the value" />}
         <Download path={path} />
         {value.mayWrite && (text === undefined || isMixed) && (
-          <FileButton text="Replace by a file" take={(file) => askReplace(path, value, file)} />
+          <FileButton text="Replace with a file" take={(file) => askReplace(path, value, file)} />
         )}
         {value.mayWrite && <Act go={() => askDelete(view)}>Delete</Act>}
         {value.mayWrite && text !== undefined && !isMixed && (
@@ -130,13 +130,13 @@ function Contents({ view, value, whole, compared }: Shown) {
         <p class="faint">Loading …</p>
       ) : (
         <>
-          <p>It is no text. It begins with</p>
+          <p>The value is binary. First bytes:</p>
           <pre class="value">{hexOf(bytes)}</pre>
         </>
       )}
       {isMixed && (
         <p class="faint">
-          Its line ends are of several kinds. A text field would make them one, so it is replaced by
+          This value has mixed line endings, which the editor would normalize. To change it, upload
           a file.
         </p>
       )}
@@ -150,7 +150,7 @@ function Contents({ view, value, whole, compared }: Shown) {
  * port numbers, and is preserved when copied.
  */
 function Text({ text }: { readonly text: string }) {
-  if (text === '') return <p class="faint">It is empty.</p>;
+  if (text === '') return <p class="faint">The value is empty.</p>;
   const pieces = text.split(/([ \t]+(?=\r?\n|$))/);
   return (
     <pre class="value">
@@ -158,7 +158,7 @@ function Text({ text }: { readonly text: string }) {
         i % 2 === 0 ? (
           piece
         ) : (
-          <span key={`${i} ${piece.length}`} class="blanks" title="blanks at the end of the line">
+          <span key={`${i} ${piece.length}`} class="blanks" title="trailing whitespace">
             {piece}
           </span>
         ),
@@ -187,7 +187,7 @@ function Compared({ path, past, text }: Comparison) {
           Version {past.version}, <Moment at={past.time} key={past.revision} />
         </span>
         <span>
-          Now <a href={hrefOf('values', namesOf(path))}>Close</a>
+          Current <a href={hrefOf('values', namesOf(path))}>Close</a>
         </span>
       </p>
       {old.value !== undefined && <Difference before={old.value} after={text} />}
@@ -216,19 +216,19 @@ function History({ view, value }: { readonly view: ValuesView; readonly value: V
           return (
             <li key={past.revision}>
               <p>
-                <b>{past.version}</b> {personOf(past.who) || 'somebody'}{' '}
+                <b>{past.version}</b> {personOf(past.who) || 'unknown'}{' '}
                 <span class="faint">
                   <Moment at={past.time} key={past.revision} />
                 </span>
               </p>
               {past.why && <p class="faint">“{past.why}”</p>}
               {isNow ? (
-                <p class="faint">what stands now</p>
+                <p class="faint">current value</p>
               ) : (
                 value.mayRead && (
                   <p>
                     <a href={hrefOf('values', namesOf(path), { compare: String(past.revision) })}>
-                      Compare<span class="aloud"> version {past.version} with now</span>
+                      Compare<span class="aloud"> version {past.version} with the current value</span>
                     </a>
                     {value.mayWrite && (
                       <Act kind="link" go={() => void askRestore(path, value, past)}>
@@ -243,7 +243,7 @@ function History({ view, value }: { readonly view: ValuesView; readonly value: V
         })}
       </ol>
       <p class="faint">
-        Older ones are not kept, nor each of those that stood for less than ten seconds.
+        Older versions are not retained, and versions that lasted under ten seconds may be omitted.
       </p>
     </aside>
   );

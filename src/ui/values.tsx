@@ -29,7 +29,7 @@ export function ValuesPage() {
   return (
     <>
       <div class="head">
-        <h1>{isRoot ? 'Values' : <Crumbs names={names} />}</h1>
+        <h1>{isRoot ? 'Tree' : <Crumbs names={names} />}</h1>
         {!isEmpty && (
           <div class="right buttons">
             {children.length > 0 && <ExportButton path={path} />}
@@ -50,7 +50,7 @@ export function ValuesPage() {
 function Crumbs({ names }: { readonly names: readonly string[] }) {
   return (
     <span class="path">
-      <a href={hrefOf('values')}>Values</a>
+      <a href={hrefOf('values')}>Tree</a>
       {names.map((name, i) => (
         <span key={names.slice(0, i + 1).join('/')}>
           {' / '}
@@ -71,7 +71,7 @@ function Crumbs({ names }: { readonly names: readonly string[] }) {
 function Nothing({ view }: { readonly view: ValuesView }) {
   return (
     <p class="empty">
-      <b>There is no value at {view.path}</b>, or none that you may know of.
+      <b>There is no node at {view.path}</b>, or you do not have permission to see it.
     </p>
   );
 }
@@ -80,16 +80,16 @@ function NoValues({ view }: { readonly view: ValuesView }) {
   if (view.value?.mayRead !== true) {
     return (
       <p class="empty">
-        <b>There is no value that you may see.</b> Whoever is to see them needs a grant for their
-        place, as <code>read /config</code>.
+        <b>You do not have permission to see any nodes.</b> You need a grant for their
+        path, such as <code>read /config</code>.
       </p>
     );
   }
   return (
     <section class="start">
       <p>
-        <b>No values yet.</b> Keep here what all servers of a service are to know: limits, switches,
-        addresses. They hear of each change at once.
+        <b>No nodes yet.</b> Store configuration shared by your servers here: limits, feature flags,
+        addresses. Watchers are notified of each change immediately.
       </p>
       <Command text={command(['tree', 'create', '/config/limits', '{"rps":100}', '--parents'])} />
       {view.frame.may.write && (
@@ -110,7 +110,7 @@ function NewValue({ path }: { readonly path: string }) {
       isOpen.value = true;
       name.value = path === '/' ? '/' : `${path}/`;
     };
-    return <Act go={open}>New value</Act>;
+    return <Act go={open}>New node</Act>;
   }
   const begin = (event: SubmitEvent) => {
     event.preventDefault();
@@ -123,7 +123,7 @@ function NewValue({ path }: { readonly path: string }) {
     <form class="new-value" onSubmit={begin}>
       <input
         ref={(field) => field?.focus()}
-        aria-label="Path of the new value"
+        aria-label="Path of the new node"
         class="code"
         required
         pattern="/.*[^\/]"
@@ -133,7 +133,7 @@ function NewValue({ path }: { readonly path: string }) {
         }}
       />
       <button type="submit" class="main">
-        Write it
+        Continue
       </button>
     </form>
   );
@@ -147,9 +147,9 @@ function Below({ view, find, isEarlier }: Found) {
   if (children.length === 0 && find === '') return null;
   return (
     <section>
-      {!isRoot && <h2>Below it</h2>}
+      {!isRoot && <h2>Children</h2>}
       <div class="filters">
-        <Filter label={isRoot ? 'Find by name' : 'Find by name or contents'} />
+        <Filter label={isRoot ? 'Search by name' : 'Search by name or contents'} />
       </div>
       {children.length === 0 ? (
         <p class="empty">
@@ -160,19 +160,19 @@ function Below({ view, find, isEarlier }: Found) {
       )}
       {find === '' && (
         <details class="along">
-          <summary>Copy them to another cluster by a command</summary>
+          <summary>Copy these nodes to another cluster with the CLI</summary>
           <Command
             text={`${command(['tree', 'export', path])} | rollcall --context OTHER tree import -`}
           />
           <p class="faint">
-            Values that are there already stay as they are. Access lists go with them, which a file
-            exported on this page does not have.
+            Existing nodes are not overwritten. The CLI also copies ACLs, which a file
+            exported from this page does not include.
           </p>
         </details>
       )}
       {hasMore && (
         <p class="pages">
-          More are there.{' '}
+          There are more results.{' '}
           {find === '' && (
             <a href={hrefOf('values', namesOf(path), { after: children.at(-1)!.path })}>Next</a>
           )}
@@ -188,8 +188,8 @@ function Children({ view, find, isEarlier }: Found) {
       <thead>
         <tr>
           <th>Name</th>
-          <th class="number">Holds</th>
-          <th class="number">Directly below it</th>
+          <th class="number">Size</th>
+          <th class="number">Children</th>
         </tr>
       </thead>
       <tbody>
@@ -203,7 +203,7 @@ function Children({ view, find, isEarlier }: Found) {
             </th>
             <td class="number">{child.bytes > 0 ? describeSize(child.bytes) : ''}</td>
             <td class="number faint">
-              {child.children > 0 ? counted(child.children, 'value') : ''}
+              {child.children > 0 ? counted(child.children, 'node') : ''}
             </td>
           </tr>
         ))}

@@ -18,7 +18,7 @@ export const HOST = 'roll.test';
 
 /** The reason to skip browser tests, or undefined if a browser is installed. */
 export const missingBrowser =
-  executablePath === undefined ? 'no Chromium: apt-get install chromium' : undefined;
+  executablePath === undefined ? 'Chromium is not installed: apt-get install chromium' : undefined;
 
 export function launchBrowser(): Promise<Browser> {
   return chromium.launch({

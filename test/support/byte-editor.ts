@@ -17,7 +17,7 @@ export const segmentsOf = (dataDir: string): string[] => filesOf(dataDir, /^log-
 /** Returns the directory of the most recent checkpoint. */
 export function stateOf(dataDir: string): string {
   const folder = filesOf(dataDir, /^state-\d+$/).at(-1);
-  if (folder === undefined) throw new Error('there is no state');
+  if (folder === undefined) throw new Error('the data directory has no state directory');
   return folder;
 }
 

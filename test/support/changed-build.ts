@@ -74,7 +74,7 @@ export function changedBuild(folder: string, changes: readonly SourceChange[]): 
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
   for (const { file, line, by } of changes) {
     const source = readFileSync(join(dist, file), 'utf8');
-    if (!line.test(source)) throw new Error(`no ${line} in ${file}`);
+    if (!line.test(source)) throw new Error(`patch pattern ${line} does not match in ${file}`);
     writeFileSync(join(dist, file), source.replace(line, by));
   }
   return main;

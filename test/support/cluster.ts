@@ -188,7 +188,7 @@ export class TestCluster {
     while (!(await isReady(member.httpAddress))) {
       const isGone = member.process === undefined;
       if (isGone || performance.now() > deadline) {
-        throw new Error(`${name} ${isGone ? 'ended' : 'is not ready'}:\n${member.log}`);
+        throw new Error(`${name} ${isGone ? 'exited' : 'is not ready'}:\n${member.log}`);
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }

@@ -68,7 +68,7 @@ async function dies(
   patienceMs = PATIENCE_MS,
 ): Promise<boolean> {
   const isDead = () => cluster.member(name).pid === undefined;
-  const hasCrashed = await until(isDead, 'it dies', patienceMs).catch(() => false);
+  const hasCrashed = await until(isDead, 'the member crashes', patienceMs).catch(() => false);
   if (!hasCrashed) await cluster.kill(name);
   return hasCrashed;
 }

@@ -31,7 +31,7 @@ export async function deafPort(): Promise<number> {
   // With a backlog of one, the kernel completes two connections and leaves the rest pending.
   await vi.waitFor(() => {
     if (filling.filter((socket) => !socket.connecting).length !== 2)
-      throw new Error('not full yet');
+      throw new Error('the accept queue is not full yet');
   }, PATIENCE_MS);
   return port;
 }

@@ -48,6 +48,6 @@ async function takeCheckpoint(cluster: TestCluster, { name, dataDir }: TestMembe
   await until(() => {
     const { hasQuorum, checkpointIndex, self } = member.service.status();
     return hasQuorum && checkpointIndex === self.appliedIndex;
-  }, 'all that it has is in a checkpoint');
+  }, 'the checkpoint covers all applied entries');
   await member.close();
 }

@@ -24,7 +24,7 @@ export async function divergeState(database: StateDatabase): Promise<string> {
   }
   if (changed === undefined) throw new Error('there is no node with data');
   const digest = loading.finish();
-  if (digest === '' || digest === meta.digest) throw new Error('the state is not another one');
+  if (digest === '' || digest === meta.digest) throw new Error('the corruption did not change the state digest');
   await database.write([{ puts: [changed.row], deletes: [] }], {
     durable: true,
     meta: { ...meta, digest },

@@ -65,4 +65,4 @@ async function netflix(folder: string): Promise<EurekaClient> {
 }
 
 export const prometheusMissing = (): string | undefined =>
-  has('prometheus') ? undefined : 'not here: prometheus';
+  has('prometheus') ? undefined : 'prometheus is not installed';

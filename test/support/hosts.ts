@@ -22,7 +22,7 @@ export function hostsMissing(): string | undefined {
     ip('netns', 'del', name);
     return undefined;
   } catch {
-    return 'needs iproute2, and the right to make network namespaces';
+    return 'requires iproute2 and permission to create network namespaces';
   }
 }
 

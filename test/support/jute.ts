@@ -198,7 +198,7 @@ export function readReply(bytes: Uint8Array, opcode: number): Reply {
   const input = new Input(bytes);
   const [xid, zxid, code] = [input.int(), input.long(), input.int()];
   const fields = code === 0 ? (RECORDS[opcode] ?? []).flatMap((kind) => input.fields(kind)) : [];
-  if (input.left > 0) throw new Error(`${input.left} bytes behind the answer to ${opcode}`);
+  if (input.left > 0) throw new Error(`${input.left} trailing bytes after the response to opcode ${opcode}`);
   return { xid, zxid, code, fields };
 }
 
@@ -226,7 +226,7 @@ class Input {
 
   bytes(): Buffer {
     const length = this.int();
-    if (length < 0 || length > this.left) throw new Error(`a length of ${length}`);
+    if (length < 0 || length > this.left) throw new Error(`invalid length ${length}`);
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);
   }
@@ -296,7 +296,7 @@ class Input {
       if (isEnd) return results;
       const kinds = RECORDS[opcode] ?? [];
       if (opcode === -1) results.push({ type: 'failed', code: this.int() });
-      else if (code !== 0) throw new Error('a result with an error that is none');
+      else if (code !== 0) throw new Error('a successful multi result has a non-zero error code');
       else results.push({ type: 'result', opcode, fields: kinds.flatMap((k) => this.fields(k)) });
     }
   }

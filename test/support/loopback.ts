@@ -11,7 +11,7 @@ import { DOORS } from '../../src/protocols/definitions.js';
  * available.
  */
 export const loopbackMissing = (): string | undefined =>
-  process.platform === 'linux' ? undefined : 'needs the loopback addresses of Linux';
+  process.platform === 'linux' ? undefined : 'requires the 127.0.0.0/8 loopback range of Linux';
 
 /** Finds an unused loopback /24 network, and returns a function that gives its nth address. */
 export async function freeNetwork(): Promise<(host: number) => string> {

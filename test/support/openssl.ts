@@ -5,4 +5,4 @@
 import { spawnSync } from 'node:child_process';
 
 export const opensslMissing =
-  spawnSync('openssl', ['version']).status === 0 ? undefined : 'not here: openssl';
+  spawnSync('openssl', ['version']).status === 0 ? undefined : 'openssl is not installed';

@@ -113,7 +113,7 @@ export class Pods {
     const address = this.#addressOf(++this.#started);
     const variables = this.#variablesOf(name);
     const [program, ...args] = this.#container.args.map((word) => expand(word, variables));
-    if (program !== 'rollcall') throw new Error(`starts ${program}`);
+    if (program !== 'rollcall') throw new Error(`expected the container to start rollcall, but it starts ${program}`);
     mkdirSync(this.#volumeOf('data', name), { recursive: true });
     const names = { ROLLCALL_TEST_NAMES: this.#namesOf(name), NODE_OPTIONS: `--import=${HOOK}` };
     // A pod's own name is in /etc/hosts before it starts.
@@ -198,7 +198,7 @@ export class Pods {
 
   #find(name: string): Pod {
     const pod = this.#running.get(name);
-    if (pod === undefined) throw new Error(`${name} does not run`);
+    if (pod === undefined) throw new Error(`pod ${name} is not running`);
     return pod;
   }
 

@@ -81,7 +81,7 @@ export class Process {
         if (found !== undefined) finish(() => resolve(found));
       };
       const timer = setTimeout(
-        () => finish(() => reject(new Error(`not seen:\n${this.#out}\n${this.#err}`))),
+        () => finish(() => reject(new Error(`timed out waiting for the expected output; the process printed:\n${this.#out}\n${this.#err}`))),
         timeoutMs,
       );
       this.#listeners.add(check);

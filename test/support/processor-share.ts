@@ -29,7 +29,7 @@ export function sharesMissing(): string | undefined {
     new ProcessorShare('try', 0.5).close();
     return undefined;
   } catch {
-    return 'needs control groups for processors, and the right to make them';
+    return 'needs the cgroup CPU controller and permission to create cgroups';
   }
 }
 
@@ -42,7 +42,7 @@ export class ProcessorShare {
       (made, layout) => made ?? make(layout, `rc${process.pid}-${name}`, share),
       undefined,
     );
-    if (folder === undefined) throw new Error('no control group for processors');
+    if (folder === undefined) throw new Error('could not create a CPU cgroup');
     this.#folder = folder;
   }
 

@@ -32,7 +32,7 @@ export class Python {
     const outputs = [`--python_out=${this.#generated}`, `--grpc_python_out=${this.#generated}`];
     const args = ['-m', 'grpc_tools.protoc', `-I${PROTO}`, ...outputs, ...files];
     const { status, stderr } = spawnSync(python, args, { encoding: 'utf8' });
-    if (status !== 0) throw new Error(`generating failed: ${stderr}`);
+    if (status !== 0) throw new Error(`protobuf code generation failed: ${stderr}`);
   }
 
   start(endpoint: string, ...act: string[]): PythonProgram {
@@ -78,7 +78,7 @@ export class PythonProgram {
       const found = this.lines.find(fits);
       if (found !== undefined) return found;
       const isOver = this.child.exitCode !== null || performance.now() > deadline;
-      if (isOver) throw new Error(`not seen: ${JSON.stringify(this.lines)} ${this.#err}`);
+      if (isOver) throw new Error(`no matching line in the output: ${JSON.stringify(this.lines)} ${this.#err}`);
       await this.#change();
     }
   }

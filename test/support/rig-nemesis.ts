@@ -129,7 +129,7 @@ export class Nemesis {
     const name = this.anyMortal();
     return this.#handling(name, async () => {
       const { code, signal } = await this.#rig.terminate(name);
-      if (code !== 0) this.problems.push(`${name} was told to go and ended with ${code ?? signal}`);
+      if (code !== 0) this.problems.push(`${name} exited with ${code ?? signal} after SIGTERM`);
       this.#rig.begin(name);
     });
   }

@@ -44,7 +44,7 @@ export async function prove(rig: Rig, run: RigRun): Promise<History> {
   const finding = await run.finish();
   expect(judgeAll(finding)).toEqual([]);
   const isBack = (name: string) => rig.usage(name).descriptors <= DESCRIPTORS_MAX;
-  await until(() => rig.names.every(isBack), 'every member has closed what it opened (I22)');
+  await until(() => rig.names.every(isBack), 'every member has closed its unused file descriptors (I22)');
   return finding.history;
 }
 

@@ -81,7 +81,7 @@ export class TruthRecorder {
       this.#followers.map((follower) =>
         until(
           () => follower.revision >= marked,
-          `${follower.name} tells of ${marked}`,
+          `${follower.name} delivers revision ${marked}`,
           PATIENCE_MS,
         ),
       ),
@@ -138,10 +138,10 @@ export class TruthRecorder {
     this.#tellers.set(batch.revision, tellers.add(follower));
     if (known === undefined) this.#batches.set(batch.revision, batch);
     else if (!isDeepStrictEqual(known, batch)) {
-      this.problems.push(`revision ${batch.revision}: ${follower.name} tells it differently`);
+      this.problems.push(`revision ${batch.revision}: ${follower.name} reported different events`);
     }
     if (batch.revision <= follower.revision) {
-      this.problems.push(`${follower.name} told ${batch.revision} after ${follower.revision}`);
+      this.problems.push(`${follower.name} delivered revision ${batch.revision} after ${follower.revision}`);
     }
   }
 
@@ -154,7 +154,7 @@ export class TruthRecorder {
       const silent = this.#followers.filter(
         (follower) => !tellers.has(follower) && !follower.missed.some(isAround(revision)),
       );
-      for (const { name } of silent) this.problems.push(`${name} did not tell ${revision}`);
+      for (const { name } of silent) this.problems.push(`${name} did not deliver revision ${revision}`);
     }
   }
 
@@ -164,7 +164,7 @@ export class TruthRecorder {
     let gaps = first!.missed;
     for (const { missed } of others) gaps = intersect(gaps, missed);
     for (const [after, through] of gaps) {
-      this.problems.push(`no member tells what happened in (${after}, ${through}]`);
+      this.problems.push(`no member delivered the events in (${after}, ${through}]`);
     }
   }
 }

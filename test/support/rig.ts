@@ -153,7 +153,7 @@ export class Rig {
     const { pid } = this.member(name);
     void this.#cluster.exited(name).then(({ code, signal }) => {
       if (this.#expectedEnds.has(name)) return;
-      this.surprises.push(`${name} (pid ${pid}) ended by itself: ${code ?? signal}`);
+      this.surprises.push(`${name} (pid ${pid}) exited unexpectedly: ${code ?? signal}`);
     });
   }
 
@@ -244,7 +244,7 @@ export class Rig {
     return this.impose(
       pairs,
       { isHeld: true },
-      `from ${from.join('+')} to ${to.join('+')} nothing`,
+      `blocked from ${from.join('+')} to ${to.join('+')}`,
     );
   }
 

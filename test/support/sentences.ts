@@ -128,7 +128,7 @@ export function falseIn(text: string, world: World): string[] {
       const found = pattern.exec(line);
       if (found !== null) return judge(world, ...found.slice(1)) ? [] : [`false: ${line}`];
     }
-    return [`never thought of: ${line}`];
+    return [`unknown sentence: ${line}`];
   });
 }
 

@@ -55,28 +55,28 @@ export class Tally {
   progress(): void {
     const range = `${this.#done} seeds from ${this.#wish.first}`;
     const hours = `${(this.#virtualMs / 3_600_000).toFixed(2)} virtual hours`;
-    say(`${range}, ${this.failures} broken, ${hours}, ${this.#rate()} seeds/s`);
+    say(`${range}, ${this.failures} failed, ${hours}, ${this.#rate()} seeds/s`);
   }
 
   conclude(): void {
     this.progress();
     const sums = `${this.#events} events, ${this.#entries} entries`;
     say(
-      `${this.#operations} operations, ${sums} in ${this.#seconds().toFixed(0)} s; what happened:`,
+      `${this.#operations} operations, ${sums} in ${this.#seconds().toFixed(0)} s; event counts:`,
     );
     const counts = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
     for (const [what, times] of counts) say(`${String(times).padStart(12)}  ${what}`);
-    if (this.failures === 0) return say('every promise was kept');
-    say(`${this.failures} seeds broke a promise:`);
+    if (this.failures === 0) return say('all invariants held');
+    say(`${this.failures} seeds violated an invariant:`);
     for (const seed of this.#failed) say(`  ${again(seed)}`);
   }
 
   #fail({ seed, problems }: SeedResult): void {
     this.failures++;
     this.#failed.push(seed);
-    say(`seed ${seed} breaks a promise:`);
+    say(`seed ${seed} violates an invariant:`);
     for (const problem of problems.slice(0, PROBLEMS_SHOWN)) say(`  ${problem}`);
-    say(`  again: ${again(seed)}`);
+    say(`  reproduce: ${again(seed)}`);
   }
 
   #rate(): string {

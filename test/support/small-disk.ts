@@ -108,7 +108,7 @@ function mountProblem(type: 'tmpfs' | 'ext4'): string | undefined {
         'mount -o loop "$2" "$1" && umount "$1"';
   const { status } = spawnSync('sh', ['-c', script, 'sh', join(folder, 'm'), image]);
   rmSync(folder, { recursive: true, force: true });
-  return status === 0 ? undefined : `no right to mount ${type}`;
+  return status === 0 ? undefined : `not permitted to mount ${type}`;
 }
 
 /** The reason to skip tests that need this kind of disk, or undefined if it can be mounted. */

@@ -11,7 +11,7 @@ import { onTestFinished } from 'vitest';
 import { otherLimits } from './changed-build.js';
 import { type Launch, UNBUNDLED } from './cluster.js';
 
-const MISSING = 'no strace that may trace: apt install strace';
+const MISSING = 'strace is missing or not permitted to trace: apt install strace';
 
 /**
  * The system calls in which a member blocks on disk: synchronous log writes, and fsyncs of

@@ -55,7 +55,7 @@ export class TreeMirror {
       this.faults.push(`${event.type} at ${event.revision} after ${this.revision}`);
     }
     const isRepeated = event.revision === this.revision && event.type === 'change';
-    if (isRepeated) this.faults.push(`revision ${event.revision} came twice`);
+    if (isRepeated) this.faults.push(`revision ${event.revision} was delivered twice`);
     this.revision = event.revision;
     if (event.type === 'snapshot') this.#replace(event);
     if (event.type !== 'change') return;
@@ -68,7 +68,7 @@ export class TreeMirror {
   #replace({ nodes, resync }: WatchEvent & { type: 'snapshot' }): void {
     if (this.#isFilled) {
       this.resyncs++;
-      if (!resync) this.faults.push('started again without a mark');
+      if (!resync) this.faults.push('received a new snapshot that is not flagged as a resync');
     }
     this.#isFilled = true;
     this.nodes.clear();

@@ -18,7 +18,7 @@ export const UNIT = join(FOLDER, 'rollcall.service');
 /** Returns the value of a setting that appears once in the unit file. */
 export function settingOf(name: string): string {
   const found = new RegExp(`^${name}=(.*)$`, 'm').exec(readFileSync(UNIT, 'utf8'));
-  if (found === null) throw new Error(`the unit has no ${name}`);
+  if (found === null) throw new Error(`the unit file has no ${name} setting`);
   return found[1]!;
 }
 
@@ -45,7 +45,7 @@ export class Machines {
   /** Runs the unit's command on the machine that is member `r<number>`. */
   start(number: number): Process {
     const [program, ...args] = settingOf('ExecStart').split(' ');
-    if (program !== 'rollcall') throw new Error(`starts ${program}`);
+    if (program !== 'rollcall') throw new Error(`expected ExecStart to run rollcall, got ${program}`);
     mkdirSync(this.dataDir(number), { recursive: true });
     const env = { PATH: process.env.PATH, ...this.#environmentOf(number) };
     const started = new Process(

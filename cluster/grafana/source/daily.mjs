@@ -4,12 +4,12 @@ import { callPanels, departures, outdatedCallers } from './roll-panels.mjs';
 
 export const DAILY = {
   uid: 'rollcall-daily',
-  title: 'Rollcall: every day',
+  title: 'Rollcall: daily overview',
   from: 'now-24h',
   panels: [
     now({
-      title: 'Instances missing',
-      says: 'Of all services for which somebody has said how many instances there are to be.',
+      title: 'Missing instances',
+      description: 'Total over all services that have an expected instance count.',
       queries: [
         [
           'sum(clamp_min(rollcall:service_expected{cluster=~"$cluster"} - rollcall:service_up, 0)) or vector(0)',
@@ -19,30 +19,30 @@ export const DAILY = {
       levels: thresholds(['green'], ['orange', 1]),
     }),
     now({
-      title: 'Losses of members that are survived now',
-      says: 'Voters that may fail before the cluster takes no changes any more.',
+      title: 'Current failure tolerance',
+      description: 'Number of voting members that can fail before the cluster stops accepting writes.',
       queries: [['min(rollcall:failure_tolerance{cluster=~"$cluster"})', 'losses']],
       levels: thresholds(['red'], ['orange', 0], ['green', 1]),
-      words: { '-1': 'No majority' },
+      valueLabels: { '-1': 'No quorum' },
     }),
     now({
-      title: 'Callers without the newest list',
-      says: 'They watch the roll, and have not been told all of it.',
+      title: 'Callers with an outdated instance list',
+      description: 'Clients that watch the catalog and have not received all updates.',
       queries: [
         ['sum(rollcall_callers{cluster=~"$cluster", state!="current"}) or vector(0)', 'callers'],
       ],
       levels: thresholds(['green'], ['orange', 1]),
     }),
     now({
-      title: 'Highest use of a limit',
-      says: 'At 100 % a member refuses work, loses the lead or stops.',
+      title: 'Highest limit utilization',
+      description: 'At 100%, a member rejects requests, loses leadership or stops.',
       queries: [['max(rollcall:limit_used{cluster=~"$cluster"})', 'used']],
       unit: 'percentunit',
       levels: thresholds(['green'], ['orange', 0.8], ['red', 1]),
     }),
     graph({
       title: '1. Services that are degraded or down',
-      says: 'With the reason, as `rollcall status` and the web UI show it.',
+      description: 'With the reason, as `rollcall status` and the web UI show it.',
       queries: [
         [
           'rollcall:service_health{cluster=~"$cluster", status!="healthy"}',
@@ -52,29 +52,29 @@ export const DAILY = {
       stacked: true,
     }),
     graph({
-      title: 'Instances that are UP',
-      says: 'By service. A step down that nobody planned shows here, whether a number was expected or not.',
+      title: 'Instances in state UP',
+      description: 'By service. An unplanned drop shows here even if the service has no expected instance count.',
       queries: [['rollcall:service_up{cluster=~"$cluster"}', '{{service}}']],
     }),
     departures({
-      title: '2. Who left, and why',
-      says: 'closed: by themselves. disconnected, expired: without a word. SUSPECT: timed out, and served as a last resort. `rollcall why web` names them.',
+      title: '2. Departed instances by reason',
+      description: 'closed: deregistered gracefully. disconnected, expired: lost without deregistering. SUSPECT: timed out, but served as a last resort. `rollcall why web` lists the instances.',
     }),
     graph({
-      title: '3. Losses of members that are survived',
-      says: '0: the next one stops all changes. Below 0: there are none now.',
+      title: '3. Failure tolerance',
+      description: 'At 0, the next member failure stops all writes. Below 0, the cluster has no quorum.',
       queries: [['rollcall:failure_tolerance{cluster=~"$cluster"}', '{{cluster}}']],
       min: -1,
     }),
     outdatedCallers({
-      title: '4. Callers without the newest list',
+      title: '4. Callers with an outdated instance list',
       queries: [
         ['sum by (state) (rollcall_callers{cluster=~"$cluster", state!="current"})', '{{state}}'],
       ],
     }),
     graph({
-      title: '5. Load against the limits',
-      says: 'Of the member that uses most of each.',
+      title: '5. Limit utilization',
+      description: 'For each limit, the highest utilization among all members.',
       queries: [['max by (limit) (rollcall:limit_used{cluster=~"$cluster"})', '{{limit}}']],
       unit: 'percentunit',
       levels: thresholds(['green'], ['orange', 0.8]),

@@ -8,15 +8,15 @@ const REAL_LINKS = ', device!~"lo|veth.*|br.*"';
 
 export const MACHINE = {
   uid: 'rollcall-machine',
-  title: 'Rollcall: the machine itself',
+  title: 'Rollcall: host machine',
   from: 'now-3h',
   variables: [
     { name: 'machine', label: 'Machine', query: 'label_values(node_uname_info, instance)' },
   ],
   panels: [
     graph({
-      title: 'Processors',
-      says: 'Share of all cores, by what they do. steal: other machines on the same host take it. iowait: they wait for a disk.',
+      title: 'CPU usage',
+      description: 'Fraction of all cores, by mode. steal: used by other virtual machines on the same host. iowait: waiting for disk I/O.',
       queries: [
         [
           `sum by (instance, mode) (${rate('node_cpu_seconds_total', ', mode!="idle"')}) / on (instance) group_left count by (instance) (node_cpu_seconds_total{${ONE}, mode="idle"})`,
@@ -27,16 +27,16 @@ export const MACHINE = {
       stacked: true,
     }),
     graph({
-      title: 'Load',
-      says: 'Threads that run or wait. More than there are cores: they wait for each other.',
+      title: 'Load average',
+      description: 'Running or waiting threads. A value above the number of cores means that threads are queuing.',
       queries: [
         [`node_load1{${ONE}}`, '{{instance}}'],
         [`count by (instance) (node_cpu_seconds_total{${ONE}, mode="idle"})`, '{{instance}} cores'],
       ],
     }),
     graph({
-      title: 'Memory that is free or can be freed',
-      says: 'Near 0 the system ends processes.',
+      title: 'Available memory',
+      description: 'Near 0, the kernel starts to kill processes (OOM killer).',
       queries: [
         [`node_memory_MemAvailable_bytes{${ONE}} / node_memory_MemTotal_bytes`, '{{instance}}'],
       ],
@@ -45,8 +45,8 @@ export const MACHINE = {
       levels: thresholds(['red'], ['green', 0.1]),
     }),
     graph({
-      title: 'Free room on disks',
-      says: 'A member whose disk is full stops.',
+      title: 'Free disk space',
+      description: 'A member stops when its disk is full.',
       queries: [
         [
           `node_filesystem_avail_bytes{${ONE}${REAL_DISKS}} / node_filesystem_size_bytes`,
@@ -58,8 +58,8 @@ export const MACHINE = {
       levels: thresholds(['red'], ['green', 0.1]),
     }),
     graph({
-      title: 'How long a write takes at the disk',
-      says: 'A member writes each change there before it counts.',
+      title: 'Disk write latency',
+      description: 'A member writes each change to disk before the change is committed.',
       queries: [
         [
           `${rate('node_disk_write_time_seconds_total')} / ${rate('node_disk_writes_completed_total')}`,
@@ -69,15 +69,15 @@ export const MACHINE = {
       unit: 's',
     }),
     graph({
-      title: 'How busy disks are',
-      says: 'Share of the time in which something was under way.',
+      title: 'Disk utilization',
+      description: 'Fraction of the time during which I/O was in progress.',
       queries: [[rate('node_disk_io_time_seconds_total'), '{{instance}} {{device}}']],
       unit: 'percentunit',
       max: 1,
     }),
     graph({
-      title: 'Network',
-      says: 'Bytes a second.',
+      title: 'Network throughput',
+      description: 'Bytes per second.',
       queries: [
         [rate('node_network_receive_bytes_total', REAL_LINKS), '{{instance}} {{device}} in'],
         [rate('node_network_transmit_bytes_total', REAL_LINKS), '{{instance}} {{device}} out'],
@@ -85,24 +85,24 @@ export const MACHINE = {
       unit: 'Bps',
     }),
     graph({
-      title: 'Packets lost or damaged',
-      says: 'More than 0 for long: a cable, a card, or a network that is too full.',
+      title: 'Packet drops and errors',
+      description: 'A sustained value above 0 indicates a faulty cable or network card, or a congested network.',
       queries: [
         [rate('node_network_receive_drop_total', REAL_LINKS), '{{instance}} {{device}} dropped'],
-        [rate('node_network_receive_errs_total', REAL_LINKS), '{{instance}} {{device}} damaged'],
-        [rate('node_netstat_Tcp_RetransSegs'), '{{instance}} sent again'],
+        [rate('node_network_receive_errs_total', REAL_LINKS), '{{instance}} {{device}} errors'],
+        [rate('node_netstat_Tcp_RetransSegs'), '{{instance}} retransmitted'],
       ],
     }),
     graph({
-      title: 'Clock',
-      says: 'How far it is from that of its time server. Members need no right clocks; logs, certificates and tokens do.',
+      title: 'Clock offset',
+      description: 'Offset from the time server. Consensus does not need accurate clocks, but logs, certificates and tokens do.',
       queries: [[`node_timex_offset_seconds{${ONE}}`, '{{instance}}']],
       unit: 's',
       min: undefined,
     }),
     graph({
-      title: 'Open files of all processes',
-      says: 'Against what the system allows.',
+      title: 'Open file descriptors, system-wide',
+      description: 'As a fraction of the system limit.',
       queries: [[`node_filefd_allocated{${ONE}} / node_filefd_maximum`, '{{instance}}']],
       unit: 'percentunit',
     }),

@@ -9,7 +9,7 @@ const p99 = (name) => `histogram_quantile(0.99, sum by (le, instance) (${rate(`$
 
 export const MEMBER = {
   uid: 'rollcall-member',
-  title: 'Rollcall: one member',
+  title: 'Rollcall: member details',
   from: 'now-3h',
   variables: [
     { name: 'member', label: 'Member', query: 'label_values(rollcall_build_info, instance)' },
@@ -17,67 +17,67 @@ export const MEMBER = {
   panels: [
     now({
       title: 'Role',
-      says: 'A member that is quarantined fetches its state anew before it counts again.',
+      description: 'A quarantined member must fetch its state again before it counts toward the quorum.',
       queries: [[`rollcall_raft_role{${ONE}} == 1`, '{{role}}']],
       options: { textMode: 'name' },
     }),
     now({
-      title: 'Entries behind',
-      says: 'Committed and not yet applied here.',
+      title: 'Apply lag (entries)',
+      description: 'Log entries that are committed but not yet applied on this member.',
       queries: [[`rollcall_raft_commit_index{${ONE}} - rollcall_raft_applied_index`, '']],
       levels: thresholds(['green'], ['orange', 10_000]),
     }),
     now({
-      title: 'Since a majority was heard',
-      says: 'Past 1.5 s the clients of this member are told STALE.',
+      title: 'Time since last quorum contact',
+      description: 'After 1.5 s, this member reports STALE to its clients.',
       queries: [[`rollcall_raft_last_contact_seconds{${ONE}}`, '']],
       unit: 's',
       levels: thresholds(['green'], ['red', 1.5]),
     }),
     now({
       title: 'Version',
-      says: 'What runs there.',
+      description: 'The Rollcall version that the member runs.',
       queries: [[`rollcall_build_info{${ONE}}`, '{{version}}']],
       options: { textMode: 'name' },
     }),
     heading('Requests'),
     graph({
-      title: 'Requests a second',
-      says: 'By method.',
+      title: 'Request rate',
+      description: 'Requests per second, by method.',
       queries: [[`sum by (method) (${rate('rollcall_requests_total')})`, '{{method}}']],
       unit: 'reqps',
       stacked: true,
     }),
     graph({
-      title: 'Requests that failed',
-      says: 'By the code of their error: docs/reference/errors.md.',
+      title: 'Failed requests',
+      description: 'By error code; see docs/reference/errors.md.',
       queries: [
         [`sum by (code) (${rate('rollcall_requests_total', ', code!="OK"')}) > 0`, '{{code}}'],
       ],
       unit: 'reqps',
     }),
     graph({
-      title: 'How long requests take',
-      says: '99 of 100 take less; and the longest of the last two minutes.',
+      title: 'Request latency',
+      description: 'p99, and the maximum over the last two minutes.',
       queries: [
         [p99('rollcall_request_seconds'), 'p99'],
-        [`max(rollcall_request_max_seconds{${ONE}})`, 'longest'],
+        [`max(rollcall_request_max_seconds{${ONE}})`, 'max'],
       ],
       unit: 's',
     }),
     graph({
-      title: 'How long changes take to their subscribers',
-      says: 'From the moment when a change counts until it is handed to a connection.',
+      title: 'Watch delivery latency',
+      description: "Time from the commit of a change until it is handed to a subscriber's connection.",
       queries: [
         [p99('rollcall_push_lag_seconds'), 'p99'],
-        [`max(rollcall_push_lag_max_seconds{${ONE}})`, 'longest'],
+        [`max(rollcall_push_lag_max_seconds{${ONE}})`, 'max'],
       ],
       unit: 's',
     }),
     heading('Clients'),
     graph({
       title: 'Connections',
-      says: 'Past the limit new ones are refused.',
+      description: 'New connections are rejected at the limit.',
       queries: [
         [`rollcall_connections{${ONE}}`, 'connections'],
         [`rollcall_connections_limit{${ONE}}`, 'limit'],
@@ -85,23 +85,23 @@ export const MEMBER = {
     }),
     graph({
       title: 'Callers',
-      says: 'Connections that watch something. current: told of everything.',
+      description: 'Connections with at least one watch. current: has received all updates.',
       queries: [[`rollcall_callers{${ONE}}`, '{{state}}']],
       stacked: true,
     }),
     heading('Disk'),
     graph({
-      title: 'How long a write of the log takes',
-      says: 'Every change waits for it. At 1.5 s a leader gives up the lead.',
+      title: 'Log fsync latency',
+      description: 'Every write waits for the fsync. At 1.5 s, a leader transfers its leadership.',
       queries: [
         [p99('rollcall_log_fsync_seconds'), 'p99'],
-        [`rollcall_log_fsync_max_seconds{${ONE}}`, 'longest'],
+        [`rollcall_log_fsync_max_seconds{${ONE}}`, 'max'],
       ],
       unit: 's',
     }),
     graph({
-      title: 'Room',
-      says: 'Free on the disk of the data, and what the log takes of it.',
+      title: 'Disk space',
+      description: "Free space on the data directory's disk, and the size of the Raft log.",
       queries: [
         [`rollcall_disk_free_bytes{${ONE}}`, 'free'],
         [`rollcall_raft_log_bytes{${ONE}}`, 'log'],
@@ -110,24 +110,24 @@ export const MEMBER = {
     }),
     heading('Process'),
     graph({
-      title: 'Processor',
-      says: 'Of one core. Most of the work is done by one thread: at 100 % everything becomes slow.',
-      queries: [[rate('rollcall_process_cpu_seconds_total'), 'processor']],
+      title: 'CPU usage',
+      description: 'As a fraction of one core. One thread does most of the work, so all requests slow down at 100%.',
+      queries: [[rate('rollcall_process_cpu_seconds_total'), 'CPU']],
       unit: 'percentunit',
       levels: thresholds(['green'], ['orange', 0.8]),
     }),
     graph({
-      title: 'How long the event loop was held up',
-      says: 'Nothing is answered meanwhile.',
+      title: 'Event loop lag',
+      description: 'The member serves no requests while its event loop is blocked.',
       queries: [
         [`rollcall_nodejs_eventloop_lag_p99_seconds{${ONE}}`, 'p99'],
-        [`rollcall_nodejs_eventloop_lag_max_seconds{${ONE}}`, 'longest'],
+        [`rollcall_nodejs_eventloop_lag_max_seconds{${ONE}}`, 'max'],
       ],
       unit: 's',
     }),
     graph({
       title: 'Memory',
-      says: 'Resident, and the engine’s heap in it.',
+      description: 'Resident memory, and the part of it that the V8 heap uses.',
       queries: [
         [`rollcall_process_resident_memory_bytes{${ONE}}`, 'resident'],
         [`rollcall_nodejs_heap_size_used_bytes{${ONE}}`, 'heap'],
@@ -135,8 +135,8 @@ export const MEMBER = {
       unit: 'bytes',
     }),
     graph({
-      title: 'Open files',
-      says: 'One for each connection, and some for disk and members.',
+      title: 'Open file descriptors',
+      description: 'One per client connection, plus a few for data files and peer connections.',
       queries: [
         [`rollcall_process_open_fds{${ONE}}`, 'open'],
         [`rollcall_process_max_fds{${ONE}}`, 'limit'],

@@ -7,30 +7,30 @@ import { callPanels, departures, outdatedCallers } from './roll-panels.mjs';
 
 const FAILING = 'rollcall_client_requests_total{result="error"}';
 
-const TOGETHER = `\`rollcall events --since 15m\` puts those who left together into one row, and names what they
+const TOGETHER = `\`rollcall events --since 15m\` groups instances that left together into one row, and shows what they
 share: zone, host, member or version.
 
-- **a zone or a host**: look there first; the cluster only tells of it
-- **a version**: it was rolled out a moment ago
-- **a member**: their connections went through it
-- **nothing**: ask one of them, \`rollcall why SERVICE/ID\``;
+- **a zone or a host**: check that first; the cluster only reports the failure
+- **a version**: check for a recent deployment of that version
+- **a member**: the instances were connected to that member
+- **nothing**: inspect one instance with \`rollcall why SERVICE/ID\``;
 
-const STEPS = `| Step | Its way back |
+const STEPS = `| Step | How to undo it |
 |---|---|
-| \`rollcall drain web/a --for 1h\`: nobody picks it any more | \`rollcall undrain web/a\`, or the hour ends |
+| \`rollcall drain web/a --for 1h\`: callers stop picking the instance | \`rollcall undrain web/a\`, or wait an hour |
 | \`rollcall members transfer-leader r2\`: another member leads | \`rollcall members transfer-leader r1\` |
-| start a member again, on its disk | none is needed |
+| restart a member with its existing data directory | nothing to undo |
 
-Each says with \`--dry-run\` what it would do. While there is no majority, stop nobody.`;
+Preview each command with \`--dry-run\`. Do not stop any member while the cluster has no quorum.`;
 
 export const NIGHTLY = {
   uid: 'rollcall-nightly',
-  title: 'Rollcall: at night',
+  title: 'Rollcall: on-call',
   from: 'now-1h',
   panels: [
     table({
-      title: 'Alarms now',
-      says: 'Each has a section in docs/operations/runbook.md. pending: true, but not yet for long enough.',
+      title: 'Active alerts',
+      description: 'Each alert has a section in docs/operations/runbook.md. pending: the condition holds, but not yet long enough to fire.',
       queries: [['ALERTS{alertname=~"Rollcall.*", severity!="watchdog"}', '']],
       hidesValue: true,
       width: 24,
@@ -38,8 +38,8 @@ export const NIGHTLY = {
     }),
     heading('1. Which callers are failing?'),
     graph({
-      title: 'Requests that fail, by caller and service',
-      says: 'A second, as callers with `rollcall/metrics` count them.',
+      title: 'Failed requests, by caller and service',
+      description: 'Per second, as reported by callers that use `rollcall/metrics`.',
       queries: [
         [
           `sum by (instance, service) (rate(${FAILING}[$__rate_interval])) > 0`,
@@ -49,36 +49,36 @@ export const NIGHTLY = {
       unit: 'reqps',
     }),
     outdatedCallers({
-      title: 'Callers without the newest list, by member',
+      title: 'Callers with an outdated instance list, by member',
       queries: [
         ['rollcall_callers{cluster=~"$cluster", state!="current"} > 0', '{{instance}} {{state}}'],
       ],
     }),
     ...callPanels,
-    heading('2. What would the next loss do?'),
+    heading('2. What happens if another member fails?'),
     now({
-      title: 'If one more member is lost',
-      says: 'By the members that vote and are connected now.',
+      title: 'If one more member fails',
+      description: 'Based on the voting members that are currently connected.',
       queries: [['clamp_max(min(rollcall:failure_tolerance{cluster=~"$cluster"}), 1)', '']],
       levels: thresholds(['red'], ['orange', 0], ['green', 1]),
-      words: {
-        '-1': 'There is no majority already',
-        0: 'Nobody can join or leave any more',
-        1: 'Half a second without changes',
+      valueLabels: {
+        '-1': 'Quorum is already lost',
+        0: 'Instances cannot register or deregister',
+        1: 'Writes pause for half a second',
       },
       width: 12,
     }),
     graph({
-      title: 'Members that answer',
-      says: 'As Prometheus reaches them. One that hangs does not answer either.',
+      title: 'Reachable members',
+      description: 'As seen by Prometheus. A member that hangs also counts as unreachable.',
       queries: [['up{job="rollcall", cluster=~"$cluster"}', '{{instance}}']],
       height: 5,
       max: 1,
     }),
-    heading('3. What changed in the last quarter of an hour?'),
+    heading('3. What changed in the last 15 minutes?'),
     graph({
-      title: 'Instances, against a quarter of an hour before',
-      says: 'Below 0: fewer than then.',
+      title: 'Change in instance count over 15 minutes',
+      description: 'Below 0: fewer instances than 15 minutes ago.',
       queries: [
         [
           'rollcall:service_up{cluster=~"$cluster"} - rollcall:service_up offset 15m != 0',
@@ -88,8 +88,8 @@ export const NIGHTLY = {
       min: undefined,
     }),
     graph({
-      title: 'Elections, and versions that run',
-      says: 'A step of the term is an election. More than one version: an upgrade is under way.',
+      title: 'Elections and running versions',
+      description: 'Each increase of the Raft term is an election. More than one version means that an upgrade is in progress.',
       queries: [
         [
           'max by (cluster) (delta(rollcall_raft_term{cluster=~"$cluster"}[15m]))',
@@ -100,11 +100,11 @@ export const NIGHTLY = {
     }),
     heading('4. What do the lost instances have in common?'),
     departures({
-      title: 'Who left, by service and reason',
-      says: 'SUSPECT: timed out, and served because too few instances are healthy; look at the network, the zone or the machine. closed in the mass: somebody stopped them.',
+      title: 'Departed instances, by service and reason',
+      description: 'SUSPECT: timed out, but still served because too few instances are healthy; check the network, the zone or the machine. Many closed at once: the instances were stopped deliberately.',
     }),
-    text({ title: 'What they share', markdown: TOGETHER }),
-    heading('5. What is the safe next step, and its way back?'),
-    text({ title: 'Steps that can be taken back', markdown: STEPS, width: 24 }),
+    text({ title: 'Common attributes', markdown: TOGETHER }),
+    heading('5. What is a safe next step, and how is it undone?'),
+    text({ title: 'Reversible steps', markdown: STEPS, width: 24 }),
   ],
 };

@@ -23,7 +23,7 @@ export function thresholds(...levels) {
 }
 
 /** Builds a panel that shows Prometheus data. `queries` is a list of [PromQL, legend] pairs. */
-function queried(type, { title, says, queries, unit = 'short', levels = NONE, ...rest }) {
+function queried(type, { title, description, queries, unit = 'short', levels = NONE, ...rest }) {
   const targets = queries.map(([expr, legendFormat], i) => {
     const refId = String.fromCharCode(65 + i);
     return { datasource: DATASOURCE, refId, expr, legendFormat, ...rest.target };
@@ -33,7 +33,7 @@ function queried(type, { title, says, queries, unit = 'short', levels = NONE, ..
   return {
     type,
     title,
-    description: says,
+    description,
     datasource: DATASOURCE,
     targets,
     options,
@@ -64,8 +64,8 @@ export function graph({ stacked = false, bars = false, ...panel }) {
  * Builds a stat panel, which shows the current value in large type. `valueLabels` maps numeric
  * values to display text.
  */
-export function now({ words = {}, ...panel }) {
-  const texts = Object.entries(words).map(([value, text]) => [value, { text }]);
+export function now({ valueLabels = {}, ...panel }) {
+  const texts = Object.entries(valueLabels).map(([value, text]) => [value, { text }]);
   const mappings =
     texts.length === 0 ? [] : [{ type: 'value', options: Object.fromEntries(texts) }];
   const reduceOptions = { calcs: ['lastNotNull'], fields: '', values: false };

@@ -33,15 +33,15 @@ export const departures = (panel) =>
  */
 export const callPanels = [
   graph({
-    title: 'Calls that fail',
-    says: 'Share of the calls to a service, as its callers see them. `rollcall calls web` has them by instance.',
+    title: 'Call error rate',
+    description: 'Fraction of the calls to a service that fail, as reported by its callers. `rollcall calls web` breaks it down by instance.',
     queries: [['rollcall:service_failing{cluster=~"$cluster"} > 0', '{{service}}']],
     unit: 'percentunit',
     levels: thresholds(['green'], ['red', 0.05]),
   }),
   graph({
-    title: 'What one call in a hundred takes, or more',
-    says: 'By service, as its callers see it.',
+    title: 'Call latency (p99)',
+    description: 'By service, as reported by its callers.',
     queries: [['rollcall:service_p99_seconds{cluster=~"$cluster"}', '{{service}}']],
     unit: 's',
   }),
@@ -50,6 +50,6 @@ export const callPanels = [
 export const outdatedCallers = (panel) =>
   graph({
     ...panel,
-    says: 'behind: they do not keep up. stale: their member has no majority behind it.',
+    description: 'behind: the caller cannot keep up with updates. stale: its member has lost contact with the quorum.',
     stacked: true,
   });

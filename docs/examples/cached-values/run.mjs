@@ -34,7 +34,7 @@ async function readCold(caches) {
   );
   check(
     loads === PROCESSES,
-    `${PROCESSES} processes asked 1000 times each for a new key: ${loads} loads`,
+    `${PROCESSES} processes each requested a new key 1000 times: ${loads} loads`,
   );
 }
 
@@ -61,9 +61,9 @@ async function change(caches) {
   isOver = true;
   await Promise.all(reading);
   const medianMs = delays.sort((a, b) => a - b)[CHANGES >> 1].toFixed(0);
-  check(old === 0, `${CHANGES} changes: who made one got an old row ${old} times afterwards`);
+  check(old === 0, `${CHANGES} changes: the writer read a stale row ${old} times afterwards`);
   say(
-    `all others had the new row after ${medianMs} ms (median), of which loading takes ${LOAD_MS}`,
+    `all other processes saw the new row after ${medianMs} ms (median), including ${LOAD_MS} ms to load it`,
   );
 }
 
@@ -83,7 +83,7 @@ async function readHot(client) {
   }
   cache.close();
   say(
-    `a hot key was loaded ${loads - before} times before it ended; ${waited} requests waited for that`,
+    `a hot key was refreshed ${loads - before} times before it expired; ${waited} requests waited for a load`,
   );
 }
 

@@ -31,7 +31,7 @@ const [first, second, third] = await top(clients[0], 'users');
 for (const [key, count] of [first, second, third])
   process.stdout.write(`${key.padEnd(12)}${count}\n`);
 const isFound = first[0] === 'user 7' && second[0] === 'user 42' && third[1] < second[1] / 2;
-process.stdout.write(isFound ? 'ok: both hot keys are found\n' : 'FAILED: other keys are on top\n');
+process.stdout.write(isFound ? 'ok: found both hot keys\n' : 'FAILED: the hot keys are not ranked first\n');
 if (!isFound) process.exitCode = 1;
 await Promise.all(counters.map((counter) => counter.close()));
 await cluster.close();

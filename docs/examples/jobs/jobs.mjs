@@ -54,7 +54,7 @@ export class Jobs {
    * data.
    */
   async add(job) {
-    if (this.#todo.size >= JOBS_MAX) throw new Error(`${JOBS_MAX} jobs wait already`);
+    if (this.#todo.size >= JOBS_MAX) throw new Error(`the job queue is full (${JOBS_MAX} jobs)`);
     const options = { sequential: true, parents: true };
     await this.#client.create(`${this.#path}/todo/n-`, JSON.stringify({ job, tries: 0 }), options);
   }
@@ -108,7 +108,7 @@ export class Jobs {
       await make(job, { signal, tries });
       await session.transact((t) => t.delete(claim).delete(todo));
     } catch (error) {
-      process.stderr.write(`job ${id}, try ${tries + 1}: ${error.message}\n`);
+      process.stderr.write(`job ${id}, attempt ${tries + 1}: ${error.message}\n`);
       if (!signal.aborted) await session.delete(claim);
     }
   }

@@ -40,8 +40,8 @@ for (const { child } of workers) {
 while (jobs.state.open > 0) await sleep(10);
 const twice = [...done.values()].filter((times) => times > 1).length;
 check(done.size === JOBS, `${done.size} of ${JOBS} jobs are done, ${twice} of them twice`);
-check(done.has(killed), `the worker that was killed had begun "${killed}": another has done it`);
-check(`${jobs.state.failed}` === 'broken', `given up after five tries: ${jobs.state.failed}`);
+check(done.has(killed), `another worker completed "${killed}", which the killed worker had started`);
+check(`${jobs.state.failed}` === 'broken', `abandoned after five attempts: ${jobs.state.failed}`);
 for (const { child } of workers) child.kill('SIGKILL');
 await client.close();
 await cluster.stop();

@@ -13,6 +13,6 @@ process.stdout.write('ready\n');
 await jobs.work(async (job) => {
   process.send({ begun: job });
   await sleep(20);
-  if (job === 'broken') throw new Error('it is broken');
+  if (job === 'broken') throw new Error('this job always fails');
   process.send({ done: job });
 });

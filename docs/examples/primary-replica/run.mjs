@@ -45,7 +45,7 @@ function readOptions() {
   const listOf = (name, known) => {
     const list = values[name].split(',');
     if (list.every((one) => known.includes(one))) return list;
-    throw new Error(`--${name}: some of ${known.join()}`);
+    throw new Error(`--${name} must be a comma-separated subset of ${known.join()}`);
   };
   return { ends: listOf('ends', ENDS), modes: listOf('modes', MODES) };
 }
@@ -126,7 +126,7 @@ async function settled(discovery) {
     const info = await withRedis(primary, (redis) => redis.call(['INFO', 'replication']));
     if (info.match(/state=online/g)?.length === SERVERS - 1) return primary;
   }
-  throw new Error('the servers did not find together');
+  throw new Error('timed out waiting for the replicas to connect to a primary');
 }
 
 /**
@@ -137,8 +137,8 @@ async function tryOld(old) {
   const terms = { key: 'late', value: 'late', token: old.tags.token, isAsync: false };
   try {
     const copies = await withRedis(old, (redis) => write(redis, terms));
-    if (copies > 0) fail(`${old.id} took a write after it was replaced`);
-    return 'took a write, which no replica confirmed';
+    if (copies > 0) fail(`${old.id} accepted a write after it was replaced`);
+    return 'accepted a write, which no replica confirmed';
   } catch (error) {
     return `confirmed no write: ${error.message.split(' ')[0]}`;
   }
@@ -184,15 +184,15 @@ async function round({ store, discovery }, { mode, how, number }) {
   const lost = await lostAmong(writers.acknowledged, primary);
   say(`  lost: ${lost} of ${writers.acknowledged.size} acknowledged; late: ${writers.late}`);
   if (primary.id === old.id) fail(`${old.id} was not replaced`);
-  if (writers.late > 0) fail('two primaries at once');
+  if (writers.late > 0) fail('two primaries accepted writes at the same time');
   if (mode === 'confirmed' && lost > 0) fail('a confirmed write was lost');
 }
 
 function report({ unacknowledged, reads, readsFailed }, { mode, how, promotionMs, answer }) {
-  say(`${mode}, ${how}: another took writes after ${promotionMs.toFixed(0)} ms`);
-  say(`  the old one: ${answer}`);
+  say(`${mode}, ${how}: the new primary accepted writes after ${promotionMs.toFixed(0)} ms`);
+  say(`  old primary: ${answer}`);
   say(
-    `  writes tried again: ${unacknowledged}; reads from replicas: ${reads}, ${readsFailed} failed`,
+    `  writes retried: ${unacknowledged}; reads from replicas: ${reads}, ${readsFailed} failed`,
   );
 }
 

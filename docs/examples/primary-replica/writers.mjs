@@ -111,7 +111,7 @@ export class Writers {
     const isLate = Number(token) < this.#newest;
     const redis = await connectionOf(connections, primary);
     const terms = { key, value: `${key} under ${token}`, token, isAsync: this.#isAsync };
-    if ((await write(redis, terms)) === 0) throw new Error('no replica has it');
+    if ((await write(redis, terms)) === 0) throw new Error('no replica confirmed the write');
     if (isLate) this.late++;
     this.acknowledged.set(key, terms.value);
     this.#latest = key;

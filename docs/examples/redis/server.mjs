@@ -24,7 +24,7 @@ export function missingForRedis() {
   const tools = { 'redis-server': 'redis-server', setpriv: 'util-linux' };
   const missing = Object.keys(tools).filter((tool) => spawnSync(tool, ['--version']).error);
   if (missing.length === 0) return undefined;
-  return missing.map((tool) => `no ${tool}: apt install ${tools[tool]}`).join(', ');
+  return missing.map((tool) => `${tool} is missing: apt install ${tools[tool]}`).join(', ');
 }
 
 async function freePort() {
@@ -56,7 +56,7 @@ export class RedisServer {
       const server = new RedisServer(await freePort(), options);
       if (await server.#startOnce()) return server;
     }
-    throw new Error(`no Redis on any of ${TRIES_MAX} ports`);
+    throw new Error(`could not start Redis on any of ${TRIES_MAX} ports`);
   }
 
   /** Restarts the server, empty, on the same port. Resolves when it responds. */
@@ -65,7 +65,7 @@ export class RedisServer {
       if (await this.#startOnce()) return;
       await sleep(AGAIN_MS);
     }
-    throw new Error(`no Redis on port ${this.port}`);
+    throw new Error(`could not start Redis on port ${this.port}`);
   }
 
   /** Sends the server a signal that does not terminate it, such as SIGSTOP or SIGCONT. */

@@ -11,7 +11,7 @@ import { runExample } from '../rolling-restart/example.mjs';
 async function ask(url, options) {
   const [response] = await once(get(url, options), 'response');
   await once(response.resume(), 'end');
-  if (response.statusCode !== 200) throw new Error(`answered ${response.statusCode}`);
+  if (response.statusCode !== 200) throw new Error(`unexpected HTTP status ${response.statusCode}`);
 }
 
 function makeCallers(discovery) {

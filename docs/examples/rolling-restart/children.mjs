@@ -14,7 +14,7 @@ export async function start(program, args = []) {
   const lines = createInterface({ input: child.stdout });
   const said = once(lines, 'line').then(([line]) => line);
   const early = ended.then((how) => {
-    throw new Error(`${program} ended before it said anything: ${how}`);
+    throw new Error(`${program} exited before printing any output: ${how}`);
   });
   const line = await Promise.race([said, early]);
   early.catch(() => undefined);

@@ -24,7 +24,7 @@ function readOptions() {
   const { program, ...texts } = values;
   const numbers = Object.entries(texts).map(([name, text]) => {
     const isFit = Number.isSafeInteger(Number(text)) && Number(text) > 0;
-    if (!isFit) throw new Error(`--${name} wants a number from 1`);
+    if (!isFit) throw new Error(`--${name} must be a positive integer`);
     return [name, Number(text)];
   });
   return { ...Object.fromEntries(numbers), program, args };
@@ -56,13 +56,13 @@ async function load(callers, rate, signal) {
 /**
  * Restarts the servers while the callers send requests. Returns the request stats of each caller.
  */
-async function restartUnderLoad({ fleet, discovery, roll, makeCallers, seconds, rounds, rate }) {
-  const { callers, close } = makeCallers(discovery, roll);
+async function restartUnderLoad({ fleet, discovery, client, makeCallers, seconds, rounds, rate }) {
+  const { callers, close } = makeCallers(discovery, client);
   const counted = callers.map(({ name, ask }) => ({ tally: new Tally(name), ask }));
   const over = new AbortController();
   const loaded = load(counted, rate, over.signal);
   try {
-    await fleet.roll(rounds, AbortSignal.timeout(seconds * 1000));
+    await fleet.rollingRestart(rounds, AbortSignal.timeout(seconds * 1000));
   } finally {
     over.abort();
     await loaded;
@@ -76,7 +76,7 @@ function report({ restarts, endings }, tallies) {
   const lines = tallies.flatMap((tally) => tally.lines());
   const failures = tallies.reduce((sum, tally) => sum + tally.failures, 0);
   const requests = tallies.reduce((sum, tally) => sum + tally.requests, 0);
-  const end = `${restarts} restarts, the longest ending took ${longestMs} ms`;
+  const end = `${restarts} restarts, the longest shutdown took ${longestMs} ms`;
   const total = `total: ${requests} requests, ${failures} failed`;
   process.stdout.write(`${[end, ...lines, total].join('\n')}\n`);
   if (failures > 0) process.exitCode = 1;
@@ -100,18 +100,18 @@ export async function runExample({ service, program, makeCallers }) {
   const options = readOptions();
   const { servers, seconds, rounds, rate } = options;
   const cluster = await startCluster();
-  const roll = connect(cluster.endpoints);
+  const client = connect(cluster.endpoints);
   const fleet = fleetOf(options, program, [cluster.endpoints, service]);
   try {
     await fleet.start(servers);
-    const discovery = await roll.discover(service).ready({ min: servers });
-    const terms = { fleet, discovery, roll, makeCallers, seconds, rounds, rate };
+    const discovery = await client.discover(service).ready({ min: servers });
+    const terms = { fleet, discovery, client, makeCallers, seconds, rounds, rate };
     const tallies = await restartUnderLoad(terms);
     await fleet.stop();
     report(fleet, tallies);
   } finally {
     fleet.kill();
-    await roll.close();
+    await client.close();
     await cluster.stop();
   }
 }

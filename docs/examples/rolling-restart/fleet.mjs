@@ -33,7 +33,7 @@ export class Fleet {
    * Restarts the servers one by one until `signal` aborts, but completes at least `rounds` full
    * rounds.
    */
-  async roll(rounds, signal) {
+  async rollingRestart(rounds, signal) {
     for (let i = 0; i < this.#servers.length * rounds || !signal.aborted; i++) {
       await this.#restart(i % this.#servers.length);
     }
@@ -56,9 +56,9 @@ export class Fleet {
   async #end({ child, ended }) {
     const startMs = performance.now();
     child.kill('SIGTERM');
-    const how = await Promise.race([ended, sleep(END_MS_MAX, 'no end', { ref: false })]);
+    const how = await Promise.race([ended, sleep(END_MS_MAX, 'timeout', { ref: false })]);
     // The server must exit on its own, which shows that it left no handles open.
-    if (!this.#ends.includes(how)) throw new Error(`a server ended with ${how}, not by itself`);
+    if (!this.#ends.includes(how)) throw new Error(`a server did not shut down gracefully: ${how}`);
     this.endings.push(performance.now() - startMs);
   }
 }

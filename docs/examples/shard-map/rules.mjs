@@ -13,7 +13,7 @@ export function checked({ pins = {}, ranges = [], slots = 0 }) {
   const overlap = starts.find((from, i) => i > 0 && from <= starts[i - 1]);
   if (overlap !== undefined)
     throw new Error(`the range from "${overlap}" overlaps the one before it`);
-  if (!Number.isInteger(slots) || slots < 0) throw new Error('slots must be a whole number');
+  if (!Number.isInteger(slots) || slots < 0) throw new Error('slots must be a non-negative integer');
   if (slots === 0 && starts[0] !== '')
     throw new Error(
       `keys before "${starts[0] ?? ''}" have no shard: add slots, or a range from ""`,

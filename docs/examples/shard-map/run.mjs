@@ -61,7 +61,7 @@ class Server {
 
   write(shard, key, row) {
     const token = this.tokens.get(shard);
-    if (token === undefined) throw new Error(`${shard} is not here: look again`);
+    if (token === undefined) throw new Error(`this server does not own ${shard}: check the shard map again`);
     this.#store.write({ shard, token }, key, row);
   }
 
@@ -130,7 +130,7 @@ const isReadElsewhere = (key) => {
   const isOwner = replica === map.ownerOf(shard).owner;
   return !isOwner && servers.get(replica).read(key) === written.get(key);
 };
-check(KEYS.every(isReadElsewhere), 'replicas answer reads of all keys');
+check(KEYS.every(isReadElsewhere), 'replicas serve reads for all keys');
 
 const late = old.filter((owned) => {
   try {
@@ -140,5 +140,5 @@ const late = old.filter((owned) => {
     return false;
   }
 });
-check(late.length === 0, `late writes of ${old.length} former owners: ${late.length} taken`);
+check(late.length === 0, `late writes from ${old.length} former owners: ${late.length} accepted`);
 await cluster.close();

@@ -19,7 +19,7 @@ function readOptions() {
     keys: { type: 'string', default: '10000' },
   };
   const { shards, keys } = parseArgs({ options }).values;
-  if (!(shards >= 2) || !(keys >= 100)) throw new Error('--shards from 2, --keys from 100');
+  if (!(shards >= 2) || !(keys >= 100)) throw new Error('--shards must be at least 2 and --keys at least 100');
   return { shards: Number(shards), keys: Number(keys) };
 }
 
@@ -104,8 +104,8 @@ async function killAndReturn({ callers, keys, servers }) {
   const killed = await readWhile(caller, keys, () => timeUntil(callers, away, () => server.kill()));
   const without = caller.owners(keys);
   const lost = movement(before, without, victim);
-  say(`killed: ${victim}; every caller picked another after ${killed.result.toFixed(0)} ms`);
-  say(`failed while it was found out: ${killed.failed} requests of one reader`);
+  say(`killed: ${victim}; every caller switched to another shard after ${killed.result.toFixed(0)} ms`);
+  say(`failed before the failure was detected: ${killed.failed} requests of one reader`);
   const share = percent(lost.moved.length, keys.length);
   say(
     `moved: ${lost.moved.length} of ${keys.length} keys, ${share}; 1/n ${percent(1, servers.size)}`,
@@ -113,23 +113,23 @@ async function killAndReturn({ callers, keys, servers }) {
   say(`moved to: ${countBy(lost.moved, (key) => without.get(key)).join(', ')}`);
   const missing = await missesOf(caller, keys);
   const foreign = missing.filter((key) => !atVictim(key)).length;
-  say(`keys of others: ${lost.foreign.length} moved, ${foreign} lost`);
-  if (lost.foreign.length + foreign > 0) fail('keys of other shards were touched');
+  say(`keys of other shards: ${lost.foreign.length} moved, ${foreign} lost`);
+  if (lost.foreign.length + foreign > 0) fail('keys of other shards moved or were lost');
 
   const back = { key: keys[0], isThere: (owner) => owner === victim };
   const backMs = await timeUntil(callers, back, () => server.start());
   const again = caller.owners(keys);
   const displaced = movement(before, again, undefined).moved.length;
   const returned = movement(without, again, victim).moved.length;
-  say(`back: after ${backMs.toFixed(0)} ms with the start of Redis; ${returned} keys moved back`);
+  say(`restarted: in use after ${backMs.toFixed(0)} ms, including Redis startup; ${returned} keys moved back`);
   say(
-    `displaced for good: ${displaced} keys; callers that disagree: ${disagreements(callers, keys)}`,
+    `permanently displaced: ${displaced} keys; callers that disagree: ${disagreements(callers, keys)}`,
   );
   const cold = await missesOf(caller, keys);
   say(
     `misses at the empty shard: ${cold.length}, at others ${cold.filter((key) => !atVictim(key)).length}`,
   );
-  if (displaced > 0) fail('the ring is not what it was');
+  if (displaced > 0) fail('the hash ring did not return to its original assignment');
 }
 
 async function runExample({ shards, keys: count }) {

@@ -165,7 +165,7 @@ export class Rolls implements RollPort<Party> {
     if (stranger !== undefined) throw refused(stranger);
     const services = this.#readableOf(whole.services, this.#seenAs(reader), root);
     if (services.size === 0 && whole.services.size > 0)
-      throw refused('this caller may read none of the services');
+      throw refused('this client may not read any of the services');
     return { ...whole, services };
   }
 

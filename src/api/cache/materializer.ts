@@ -203,7 +203,7 @@ export class LiveSet<Shown = unknown> implements CallSink {
   }
 
   close(): void {
-    const text = 'this member is leaving, has no room, or has other rules by now: ask again';
+    const text = 'the cached view was closed because this member is shutting down, its cache is full or the access rules changed: retry the request';
     this.fail(new RollcallError('UNAVAILABLE', text));
   }
 
@@ -287,6 +287,6 @@ export class LiveSet<Shown = unknown> implements CallSink {
 }
 
 function nothingKnown(): RollcallError {
-  const text = 'this member has not heard from a leader since it started: ask another one';
+  const text = 'this member has had no contact with a leader since it started: try another member';
   return new RollcallError('UNAVAILABLE', text);
 }

@@ -26,7 +26,7 @@ export async function inspectBackup(file: string, output: Output): Promise<void>
 export async function verifyBackup(file: string): Promise<void> {
   const { head, nodes } = await survey(file);
   const { index } = head.meta.snapshot;
-  printLine(`every checksum holds: ${count(nodes, 'node')} of revision ${index}`);
+  printLine(`all checksums are valid: ${count(nodes, 'node')} at revision ${index}`);
 }
 
 function rowOf({ head, ...counts }: Contents) {

@@ -36,7 +36,7 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
   if (isOutput && process.stdout.isTTY)
     throw new UsageError(
       'a backup is binary, and would garble the terminal',
-      'name a file, or pipe it into one',
+      'specify a file, or redirect the output',
     );
   const interrupted = new AbortController();
   // Handle signals only if there is a partial file to remove. Otherwise use the default handling,
@@ -59,7 +59,7 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
     const [{ cluster, meta }] = heads as [BackupHead];
     const what = `${printable(cluster)} at revision ${meta.snapshot.index}, ${describeSize(bytes)}`;
     if (isOutput) note(`saved ${what}`);
-    else printLine(`saved ${what}, in ${file}`);
+    else printLine(`saved ${what}, to ${file}`);
   } catch (error) {
     progress.end();
     if (interrupted.signal.aborted) throw new Exit(EXIT.interrupted);
@@ -96,7 +96,7 @@ async function neverBegun(error: unknown, endpoints: readonly string[]): Promise
 
 function brokenOff(error: unknown): unknown {
   if (!isRollcallError(error)) return error;
-  const message = `the member stopped giving the backup: ${error.message}`;
+  const message = `the member stopped sending the backup: ${error.message}`;
   return new Failure(message, 'nothing was saved: run it again');
 }
 
@@ -188,7 +188,7 @@ async function* blocksFrom(endpoint: string, signal: AbortSignal): AsyncGenerato
     for await (const { block } of call) yield block;
   } catch (error) {
     if (isLate)
-      throw new RollcallError('UNAVAILABLE', `${endpoint}: no connection in time`, { endpoint });
+      throw new RollcallError('UNAVAILABLE', `${endpoint}: connection timed out`, { endpoint });
     throw withOutcome(streamFailure(error as ServiceError, endpoint), 'not-applied');
   } finally {
     clearTimeout(connected);

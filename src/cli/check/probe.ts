@@ -18,7 +18,7 @@ import type { CheckTarget } from '../parse.js';
 export type Verdict = string | undefined;
 
 export function probe(target: CheckTarget, signal: AbortSignal): Promise<Verdict> {
-  if (signal.aborted) return Promise.resolve('given up');
+  if (signal.aborted) return Promise.resolve('aborted');
   if (target.type === 'http') return probeHttp(target.url, signal);
   return target.type === 'tcp' ? probeTcp(target, signal) : probeGrpc(target, signal);
 }
@@ -47,7 +47,7 @@ function probeHttp(url: string, signal: AbortSignal): Promise<Verdict> {
       response.on('error', () => {});
       const isWell = statusCode >= 200 && statusCode <= 299;
       response.once('close', () =>
-        resolve(isWell ? undefined : `answered with status ${statusCode}`),
+        resolve(isWell ? undefined : `responded with status ${statusCode}`),
       );
     });
     call.end();
@@ -59,7 +59,7 @@ type Target<Type> = Extract<CheckTarget, { readonly type: Type }>;
 function probeTcp({ host, port }: Target<'tcp'>, signal: AbortSignal): Promise<Verdict> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
-    const onAbort = () => settle('given up');
+    const onAbort = () => settle('aborted');
     const settle = (verdict: Verdict) => {
       signal.removeEventListener('abort', onAbort);
       socket.destroy();
@@ -78,7 +78,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   ENETUNREACH: 'no route to host',
   ENOTFOUND: 'unknown host name',
   EAI_AGAIN: 'host name lookup failed',
-  ETIMEDOUT: 'no answer',
+  ETIMEDOUT: 'timed out',
 };
 
 function fail(
@@ -119,11 +119,11 @@ function probeGrpc(place: Target<'grpc'>, signal: AbortSignal): Promise<string |
 
 function verdictOf(answer: object | undefined): string | undefined {
   const { status: serving } = (answer ?? {}) as { readonly status?: unknown };
-  return serving === 'SERVING' ? undefined : `the server says ${String(serving)}`;
+  return serving === 'SERVING' ? undefined : `the server reports ${String(serving)}`;
 }
 
 function describeStatus({ code, details }: ServiceError): string {
-  if (code === status.UNAVAILABLE) return 'no connection';
+  if (code === status.UNAVAILABLE) return 'connection failed';
   if (code === status.NOT_FOUND) return 'the server does not know this service';
   if (code === status.UNIMPLEMENTED) return 'the server does not implement grpc.health.v1';
   return details;

@@ -42,7 +42,7 @@ export async function followCheck(
   const over = AbortSignal.any([signal, registration.signal]);
   const follower = new Follower(registration, terms);
   const { target, timeoutMs } = terms;
-  const late = `no answer within ${describeDuration(timeoutMs)}`;
+  const late = `no response within ${describeDuration(timeoutMs)}`;
   await keepAsking(
     {
       ask: (limit) => probe(target, limit),
@@ -131,7 +131,7 @@ class Follower {
     } catch (error) {
       if (!isRollcallError(error)) throw error;
       const isNews = this.#told !== undefined && !over.aborted;
-      if (isNews) say(`${state}: ${why}; the cluster does not know yet: ${error.message}`);
+      if (isNews) say(`${state}: ${why}; not yet reported to the cluster: ${error.message}`);
       return false;
     }
   }

@@ -39,151 +39,151 @@ import { isDataFormat, parseName, parseSpan } from '../parse.js';
 import { readPayload } from '../values/payload.js';
 
 const WHO =
-  'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, digest:USER:HASH, ip:RANGE, or anonymous for everybody';
+  'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, digest:USER:HASH, ip:RANGE, or anonymous for all clients';
 const WHY = ['--reason <text>', REASON] as const;
-const YES = ['--yes', 'do it even if more than 30 % of the instances of a service leave'] as const;
+const YES = ['--yes', 'proceed even if it deregisters over 30% of the instances of a service'] as const;
 
 export function addAccess(program: Command): void {
-  const group = program.child('access', 'show and set who may do what');
+  const group = program.child('access', 'manage access control: roles, tokens and JWT issuers');
   group
-    .list('list roles, who has them, and tokens')
+    .list('list roles, role bindings and tokens')
     .output()
     .quickAction(list)
-    .examples([['', 'the built-in roles too']]);
+    .examples([['', 'includes the built-in roles']]);
   group
-    .child('mode', 'show or set whether rules are enforced')
-    .addArgument(new Argument('[mode]', 'whether rules are enforced').choices(ACCESS_MODES))
+    .child('mode', 'show or set the access control mode')
+    .addArgument(new Argument('[mode]', 'whether access rules are enforced').choices(ACCESS_MODES))
     .option(
       '--allow-unauthenticated-peers',
-      'enforce although anybody can join as a member, and then do everything',
+      'enforce even though unauthenticated peers can join and get full access',
     )
     .option(...YES)
     .option(...WHY)
     .quickAction(mode)
     .examples([
-      ['', 'which it is'],
-      ['report', 'members log who would be refused, and refuse nobody'],
-      ['enforce', 'whoever lacks a role is refused'],
+      ['', 'show the current mode'],
+      ['report', 'log requests that would be denied, but allow them'],
+      ['enforce', 'deny requests that no role permits'],
     ]);
   group
-    .child('role', 'make or change a role of your own')
-    .argument('<name>', 'of the role')
-    .argument('[grants...]', `"VERB PLACE" each; verbs: ${VERBS.join(', ')}`)
-    .option('--remove', 'remove the role, and take it from everybody')
+    .child('role', 'create or update a custom role')
+    .argument('<name>', 'name of the role')
+    .argument('[grants...]', `"VERB RESOURCE" each; verbs: ${VERBS.join(', ')}`)
+    .option('--remove', 'delete the role and revoke it from all identities')
     .option(...YES)
     .option(...WHY)
     .quickAction(role)
     .examples([
-      ['deployer "register web-*" "read /config"', 'a service, a path'],
-      ['deployer --remove', 'whoever had it loses what it allowed'],
+      ['deployer "register web-*" "read /config"', 'grants on services and on a path'],
+      ['deployer --remove', 'identities with this role lose its permissions'],
     ]);
   group
-    .child('grant', 'give somebody roles, in place of those they had')
-    .argument('<who>', WHO)
-    .argument('<role...>', 'admin, operator, service:NAME, service, caller, or one of your own')
+    .child('grant', 'set the roles of an identity, replacing its current roles')
+    .argument('<identity>', WHO)
+    .argument('<role...>', 'admin, operator, service:NAME, service, caller, or a custom role')
     .option(...YES)
     .option(...WHY)
     .quickAction((client, who: string, roles: string[], options: Act) =>
       grant(client, { who, roles, ...options }),
     )
     .examples([
-      ['cert:ann admin', 'whoever shows the certificate `ann`'],
-      ['cert:web service:web', 'the servers of web, and no other service'],
-      ['ip:10.0.0.0/8 caller', 'everybody in that network'],
-      ['token:web caller', 'a token that is there, in place of its roles'],
+      ['cert:ann admin', 'clients that present the certificate `ann`'],
+      ['cert:web service:web', 'may register instances of web, but of no other service'],
+      ['ip:10.0.0.0/8 caller', 'all clients in that network'],
+      ['token:web caller', 'replace the roles of an existing token'],
     ]);
   group
-    .child('revoke', 'take all roles from somebody, or revoke a token')
-    .argument('<who>', WHO)
+    .child('revoke', 'revoke all roles of an identity, or revoke a token')
+    .argument('<identity>', WHO)
     .option(...YES)
     .option(...WHY)
     .quickAction(revoke)
-    .examples([['cert:ann', 'at once, on open connections too']]);
-  const token = group.child('token', 'make and remove tokens of programs');
+    .examples([['cert:ann', 'takes effect immediately, also on open connections']]);
+  const token = group.child('token', 'create and revoke access tokens for applications');
   addTokens(token);
-  token.examples([['create --service web', 'and print it']]);
+  token.examples([['create --service web', 'create a token and print it']]);
   addIssuer(group);
   addExplain(group);
   group.examples([
-    ['grant cert:ann admin', 'begin with somebody who may change the rules'],
-    ['token create --service web', 'for a server that registers itself'],
-    ['mode report', 'log who would be refused, and refuse nobody'],
-    ['mode enforce', 'refuse whoever lacks a role'],
+    ['grant cert:ann admin', 'start with an administrator who can change the rules'],
+    ['token create --service web', 'create a token for a server that registers itself'],
+    ['mode report', 'log requests that would be denied, but allow them'],
+    ['mode enforce', 'deny requests that no role permits'],
   ]);
 }
 
 function addTokens(group: Command): void {
   group
-    .child('create', 'make a token and print it; it cannot be shown again')
+    .child('create', 'create a token and print it; it cannot be shown again')
     .argument('[name]', 'name of the token, whose identity is token:NAME; default: the service')
     .option(
       '--service <name>',
       'may register this service, discover all, and use /config/NAME, /locks/NAME and /elections/NAME',
       parseName,
     )
-    .option('--role <role...>', 'what it may do: caller, operator, admin, or a role of your own')
+    .option('--role <role...>', 'roles of the token: caller, operator, admin, or a custom role')
     .option(
       '--ttl <duration>',
       'expires after this long; default: `forever`, or the TTL of the token that it replaces',
       parseSpan,
     )
-    .option('--replace', 'replace the token of that name, which works for one more hour')
-    .option('--leaked', 'replace the token of that name, which stops working at once')
+    .option('--replace', 'rotate the token; the old one stays valid for one more hour')
+    .option('--leaked', 'rotate the token; the old one is revoked immediately')
     .option(...YES)
     .option(...WHY)
     .quickAction((client, given: string | undefined, options: Omit<NewToken, 'name'>) => {
       const name = given ?? options.service;
       if (name === undefined)
-        throw new UsageError('the name of the token is missing', 'add one, or --service NAME');
+        throw new UsageError('missing token name', 'pass a name, or --service NAME');
       return createToken(client, { name, ...options });
     })
     .examples([
-      ['--service web', 'give it to the program as ROLLCALL_TOKEN'],
-      ['ci --role operator --ttl 30d', 'one that expires'],
-      ['ci --replace', 'rotate it: the same roles and TTL'],
-      ['web --leaked', 'when somebody has stolen the former one'],
+      ['--service web', 'pass the token to the application as ROLLCALL_TOKEN'],
+      ['ci --role operator --ttl 30d', 'a token that expires in 30 days'],
+      ['ci --replace', 'rotate the token, keeping its roles and TTL'],
+      ['web --leaked', 'replace a compromised token immediately'],
     ]);
   group
-    .child('revoke', 'revoke a token at once')
+    .child('revoke', 'revoke a token immediately')
     .argument('<name>', 'name of the token')
     .option(...YES)
     .option(...WHY)
     .quickAction(revokeToken)
-    .examples([['web', 'programs that use it are refused from now on']]);
+    .examples([['web', 'clients that use the token are denied from now on']]);
 }
 
 function addIssuer(group: Command): void {
   group
     .child('issuer', 'trust the JWTs of an issuer: Kubernetes, or an OpenID Connect provider')
-    .argument('<name>', 'of your own, for "jwt:NAME:SUBJECT"')
-    .argument('[issuer]', 'as its tokens name it (iss)')
-    .option('--audience <name>', 'the audience that its tokens must name (aud)')
+    .argument('<name>', 'a name you choose, used in "jwt:NAME:SUBJECT"')
+    .argument('[issuer]', 'issuer URL, as in the iss claim of its tokens')
+    .option('--audience <name>', 'required audience (aud claim) of its tokens')
     .option(
       '--keys <keys>',
-      'its public keys (JWKS): a URL, @FILE, or - for standard input; without it the issuer is asked where they are',
+      'its public keys (JWKS): a URL, @FILE, or - for standard input; default: OpenID Connect discovery',
     )
-    .option('--remove', 'stop trusting it; its tokens are refused at once')
+    .option('--remove', 'stop trusting the issuer; its tokens are rejected immediately')
     .option(...YES)
     .option(...WHY)
     .quickAction(issuer)
     .examples([
-      ['corp https://login.example.com --audience rollcall', 'its keys are found at that URL'],
-      ["rollcall access grant 'jwt:corp:*' caller", 'every subject of that issuer'],
-      ['corp --remove', 'whoever shows one of its tokens is refused'],
+      ['corp https://login.example.com --audience rollcall', 'discover its keys from that URL'],
+      ["rollcall access grant 'jwt:corp:*' caller", 'grant a role to all its subjects'],
+      ['corp --remove', 'reject all tokens of that issuer'],
     ]);
 }
 
 function addExplain(group: Command): void {
   group
-    .child('explain', 'tell whether somebody may do something, and by which rule')
-    .argument('<who>', `me, or ${WHO}`)
-    .addArgument(new Argument('<verb>', 'what').choices(VERBS))
-    .argument('<place>', 'a service, or a path')
+    .child('explain', 'show whether an identity has a permission, and which rule decides')
+    .argument('<identity>', `me, or ${WHO}`)
+    .addArgument(new Argument('<verb>', 'the action to check').choices(VERBS))
+    .argument('<resource>', 'a service name or a path')
     .output()
     .quickAction(explain)
     .examples([
-      ['me register web', 'may I do it, with the credentials of this command?'],
-      ['token:ci write /config', 'for somebody else'],
+      ['me register web', 'check the credentials that this command uses'],
+      ['token:ci write /config', 'check another identity'],
     ]);
 }
 
@@ -208,16 +208,16 @@ interface Shown {
 const COLUMNS: readonly Column<Shown>[] = [
   { title: 'KIND', value: (row) => row.kind },
   { title: 'NAME', value: (row) => row.name },
-  { title: 'MAY', value: (row) => row.may.join(', ') },
+  { title: 'GRANTS', value: (row) => row.may.join(', ') },
   {
-    title: 'ENDS',
+    title: 'EXPIRES',
     value: (row) => (row.expiresAt === 0 ? '' : describeTime(row.expiresAt, Date.now())),
   },
 ];
 const WHAT_MODES_DO: Readonly<Record<AccessMode, string>> = {
-  open: 'everybody may do everything',
-  report: 'everybody may do everything; members log and count who lacks a role',
-  enforce: 'whoever lacks a role is refused',
+  open: 'all requests are allowed',
+  report: 'all requests are allowed; members log and count those that would be denied',
+  enforce: 'requests that no role permits are denied',
 };
 
 export async function list(client: Client, { output }: Pick<Flags, 'output'>): Promise<void> {
@@ -250,17 +250,17 @@ async function role(
 ): Promise<void> {
   const { access } = client.admin;
   if (remove === true && grants.length > 0)
-    throw new UsageError('--remove takes no grants', 'leave out one of the two');
+    throw new UsageError('--remove takes no grants', 'omit either --remove or the grants');
   if (remove === true) {
     await showLosses(client, { kind: 'role', name, removed: true });
     const revision = await access.remove('role', name, acting(meant)).catch(unknownRule);
     return printText(`role ${name} removed, revision ${revision}`);
   }
   if (grants.length === 0)
-    throw new UsageError('a grant is missing', 'add some, such as "read /config"');
+    throw new UsageError('missing grants', 'add at least one, such as "read /config"');
   await showLosses(client, { kind: 'role', name, grants });
   const revision = await access.setRole(name, grants, acting(meant));
-  printText(`role ${name} may ${grants.join(', ')}, revision ${revision}`);
+  printText(`role ${name} grants ${grants.join(', ')}, revision ${revision}`);
 }
 
 const unknownRule = withRemedy(CAUSES.unknownRule);
@@ -295,7 +295,7 @@ export async function revoke(client: Client, who: string, meant: Act): Promise<v
   const revision = await client.admin.access
     .remove('holder', who, acting(meant))
     .catch(unknownRule);
-  printText(`${who} has no role any more, revision ${revision}`);
+  printText(`revoked all roles of ${who}, revision ${revision}`);
 }
 
 interface IssuerOptions extends Act {
@@ -316,22 +316,22 @@ async function issuer(
   if (remove === true) {
     await showLosses(client, { kind: 'issuer', name, removed: true });
     const revision = await access.remove('issuer', name, acting(options)).catch(unknownRule);
-    return printText(`issuer ${name} is not trusted any more, revision ${revision}`);
+    return printText(`issuer ${name} is no longer trusted, revision ${revision}`);
   }
   if (url === undefined || audience === undefined)
     throw new UsageError(
-      'the URL of the issuer and --audience are missing',
-      'add them as the tokens name them, such as https://login.example.com --audience rollcall',
+      'the issuer URL and --audience are required',
+      'use the iss and aud claims of its tokens, such as https://login.example.com --audience rollcall',
     );
   const keys = await keysOf(options.keys);
   const revision = await access.setIssuer(name, { issuer: url, audience, keys }, acting(options));
-  printText(`whoever shows a JWT of ${url} is jwt:${name}:SUBJECT, revision ${revision}`);
+  printText(`JWTs issued by ${url} authenticate as jwt:${name}:SUBJECT, revision ${revision}`);
   if (keys !== undefined && hasKeys(keys)) return;
   const problem = await keysProblem(client, { issuer: url, audience });
   if (problem === undefined) return;
   throw new Failure(
-    `nobody is let in by that yet: a member cannot read the keys of ${url}: ${problem}`,
-    'members go on trying; where they cannot reach or trust that server, run this again with its keys: --keys @FILE',
+    `tokens of this issuer cannot be verified yet: a member cannot read the keys of ${url}: ${problem}`,
+    'members keep retrying; if they cannot reach or trust that server, run this again with --keys @FILE',
   );
 }
 
@@ -358,7 +358,7 @@ function builtIn(rules: readonly AccessRuleView[]): Shown[] {
 function shownOf(rule: AccessRuleView): Shown {
   const { kind, name, grants, roles, expiresAt, issuer, audience } = rule;
   if (kind === 'issuer')
-    return { kind, name, may: [`name callers of ${audience}: ${issuer}`], expiresAt };
+    return { kind, name, may: [`authenticates audience ${audience}: ${issuer}`], expiresAt };
   return { kind, name, may: kind === 'role' ? grants : roles, expiresAt };
 }
 
@@ -372,7 +372,7 @@ function rowOf({ kind, name, may, expiresAt }: Shown): object {
  */
 async function showLosses(client: Client, change: RuleChange): Promise<void> {
   for (const { service, instances, leaving } of await client.admin.access.preview(change))
-    note(printable(`${service}: ${leaving} of ${instances} instances would leave the roll`));
+    note(printable(`${service}: ${leaving} of ${instances} instances would be deregistered`));
 }
 
 /**
@@ -403,8 +403,8 @@ async function noSuchRole(client: Client, roles: readonly string[]): Promise<Exi
   const known = new Set([...Object.keys(BUILT_IN_ROLES), ...own]);
   const unknown = roles.find((role) => !known.has(role) && !isServiceRole(role));
   if (unknown === undefined) return undefined;
-  const message = `there is no role ${unknown}${describeNear(nearNames(unknown, known))}`;
-  const hint = 'see `rollcall access list`, or make it with `rollcall access role`';
+  const message = `unknown role ${unknown}${describeNear(nearNames(unknown, known))}`;
+  const hint = 'see `rollcall access list`, or create it with `rollcall access role`';
   return new Exit(EXIT.usage, message, hint);
 }
 
@@ -468,7 +468,7 @@ async function explain(
   { output }: Flags,
 ): Promise<void> {
   const asked = parseGrant(`${verb} ${place}`);
-  if (typeof asked === 'string') throw new UsageError(asked, 'name a service or a path');
+  if (typeof asked === 'string') throw new UsageError(asked, 'specify a service name or a path');
   const whom = who === 'me' ? {} : { identities: [who] };
   const verdict = await client.admin.access.explain({ verb, path: asked.path, ...whom });
   if (isDataFormat(output)) return printObject(verdict, output);
@@ -487,7 +487,7 @@ async function hintToken({ admin }: Client, who: string): Promise<void> {
   if (token === undefined) return;
   const rules = await admin.access.rules().catch(() => undefined);
   if (rules === undefined || hasToken(rules, token, Date.now())) return;
-  note(printable(`there is no token ${token}, or it has ended`));
+  note(printable(`token ${token} does not exist or has expired`));
 }
 
 interface NewToken extends Act {
@@ -517,13 +517,13 @@ export async function createToken(client: Client, terms: NewToken): Promise<void
   const isRotation = terms.replace === true || terms.leaked === true;
   if (isInUse && !isRotation)
     throw new Failure(
-      `there is a token ${name} already: programs that use it would be refused`,
-      'choose another name, or replace it with --replace: the old token then works for one more hour',
+      `token ${name} already exists; overwriting it would lock out the clients that use it`,
+      'choose another name, or rotate it with --replace: the old token then stays valid for one more hour',
     );
   const rotated = rules.find((rule) => isRotation && rule.kind === 'token' && rule.name === name);
   const [roles, ttlMs] = [chooseRoles(terms, rotated), chooseTtl(terms, rotated)];
   // The audit log records creation and rotation the same way, so mention a rotation in the reason.
-  const what = 'replaces the former token';
+  const what = 'replaces the previous token';
   const replacing = terms.reason === undefined ? what : `${terms.reason} (${what})`;
   const reason = isInUse ? replacing : terms.reason;
   const overlapMs = isInUse && terms.leaked !== true ? FORMER_MS : undefined;
@@ -534,12 +534,12 @@ export async function createToken(client: Client, terms: NewToken): Promise<void
   printLine(token);
   const expiry = ttlMs === undefined ? 'does not expire' : `expires ${isoTime(Date.now() + ttlMs)}`;
   const who = `token:${parseToken(token)?.name ?? name}`;
-  note(`${who} has role ${roles.join(', ')}; it ${expiry}. It is not shown again`);
+  note(`${who} has role ${roles.join(', ')}; it ${expiry}. It will not be shown again`);
   if (terms.role?.includes('service') && !rules.some(isRole('service')))
-    note('the role service may register as any service; --service NAME allows only one');
+    note('the role "service" may register as any service; --service NAME allows only one');
   if (!isInUse) return;
   const until = describeFormer(overlapMs, rotated?.expiresAt ?? 0);
-  note(`the former token is ${until}: give this one to the programs that used it`);
+  note(`the previous token is ${until}: give the new one to the applications that use it`);
 }
 
 const isRole = (name: string) => (rule: AccessRuleView) =>
@@ -547,9 +547,9 @@ const isRole = (name: string) => (rule: AccessRuleView) =>
 
 /** Describes how long the previous token stays valid. A rotation never extends its lifetime. */
 function describeFormer(overlapMs: number | undefined, expiresAt: number): string {
-  if (overlapMs === undefined) return 'refused from now on';
+  if (overlapMs === undefined) return 'rejected from now on';
   const expiresSooner = expiresAt > 0 && expiresAt < Date.now() + overlapMs;
-  return expiresSooner ? `good until ${isoTime(expiresAt)}` : 'good for another hour';
+  return expiresSooner ? `valid until ${isoTime(expiresAt)}` : 'valid for another hour';
 }
 
 /**

@@ -7,24 +7,24 @@ import { byline } from '../../client/admin/actor.js';
 import { askedEndpoints, type Command, type Flags } from '../context.js';
 import type { RecoverFlags, RestoreFlags } from '../member/recover.js';
 
-const FILE = 'the backup; - for standard input';
+const FILE = 'backup file; - for standard input';
 
 export function addBackup(program: Command): void {
   const group = program
-    .child('backup', 'save the whole cluster to a file, look into one, or restore it')
+    .child('backup', 'save, inspect, verify or restore a backup of the cluster')
     .examples([
-      ['save roll.backup', 'from a running cluster'],
-      ['restore roll.backup --to /var/lib/rollcall2', 'a new cluster of one member'],
+      ['save roll.backup', 'back up a running cluster'],
+      ['restore roll.backup --to /var/lib/rollcall2', 'create a new single-member cluster'],
     ]);
   const command: Command = group
     .child('save', 'save all data of the cluster to a file')
-    .argument('<file>', 'file to write, which appears when it is complete; - for standard output')
+    .argument('<file>', 'output file, written atomically; - for standard output')
     .action(async (file: string) =>
       (await import('../backup/save.js')).saveBackup(file, askedEndpoints(command)),
     )
     .examples([
-      ['roll.backup', 'every change that was acknowledged until now'],
-      ['- | zstd > roll.backup.zst', 'compressed'],
+      ['roll.backup', 'includes every write acknowledged so far'],
+      ['- | zstd > roll.backup.zst', 'compress the backup'],
     ]);
   group
     .child('inspect', 'show the cluster, the time and the size of a backup')
@@ -34,35 +34,35 @@ export function addBackup(program: Command): void {
       (await import('../backup/inspect.js')).inspectBackup(file, output),
     )
     .examples([
-      ['roll.backup', 'all of it is read and checked'],
+      ['roll.backup', 'also reads and verifies the whole file'],
       ['roll.backup -o json', 'for scripts'],
     ]);
   group
-    .child('verify', 'check every byte of a backup; exit code 1 says that it is damaged, and where')
+    .child('verify', 'verify all checksums of a backup; exit code 1 if it is corrupt')
     .argument('<file>', FILE)
     .action(async (file: string) => (await import('../backup/inspect.js')).verifyBackup(file))
     .examples([
-      ['roll.backup', 'before it is needed'],
-      ['zstd -dc roll.backup.zst | rollcall backup verify -', 'one that was compressed'],
+      ['roll.backup', 'check a backup before you need it'],
+      ['zstd -dc roll.backup.zst | rollcall backup verify -', 'verify a compressed backup'],
     ]);
   group
-    .child('restore', 'make a cluster of one member out of a backup')
+    .child('restore', 'create a single-member cluster from a backup')
     .argument('<file>', FILE)
-    .requiredOption('--to <dir>', 'the new data folder')
-    .option('--name <name>', 'the member that starts on it (default: the one that gave the backup)')
+    .requiredOption('--to <dir>', 'the new data directory')
+    .option('--name <name>', 'name of the new member (default: the member that made the backup)')
     .option(
       '--replace <cluster>',
-      'replace the saved cluster of this name: its clients go on here, its old members stop for good',
+      'replace the backed-up cluster with this name: its clients continue here, its old members stop permanently',
     )
-    .option('--keep-old-data', 'keep the old data of that folder, in a folder before-… in it')
+    .option('--keep-old-data', 'keep existing data in --to by moving it to a subdirectory before-…')
     .action(async (file: string, flags: Omit<RestoreFlags, 'actor'>) =>
       (await import('../member/recover.js')).runRestore(file, { ...flags, ...byline({}) }),
     )
     .examples([
-      ['roll.backup --to /var/lib/rollcall2', 'another cluster'],
+      ['roll.backup --to /var/lib/rollcall2', 'restore as a separate cluster'],
       [
         'roll.backup --to /var/lib/rollcall2 --replace rollcall',
-        'in the place of the one called rollcall',
+        'replace the cluster named rollcall',
       ],
     ]);
 }
@@ -71,34 +71,34 @@ export function addRecover(program: Command): void {
   program
     .child(
       'recover',
-      'continue a cluster that lost most of its disks, from the data folders that are left',
+      'recover a cluster that lost most of its disks, from the surviving data directories',
     )
-    .argument('<folders...>', 'all data folders that survive; their members must not run')
+    .argument('<dirs...>', 'all surviving data directories; their members must be stopped')
     .requiredOption(
       '--to <dir>',
-      'the new data folder; if it is one of the folders above, the old data moves to a folder in it',
+      'the new data directory; if it is one of the inputs, its old data moves to a subdirectory',
     )
-    .option('--accept-data-loss', 'do it; without this it only says what it would do')
-    .option('--cluster <name>', 'what the cluster is called (default: rollcall)')
+    .option('--accept-data-loss', 'perform the recovery; without this flag it is a dry run')
+    .option('--cluster <name>', 'name of the cluster (default: rollcall)')
     .option(
       '--join-secret-file <file>',
-      'join secret of the members: to ask whether they still run',
+      'join secret, used to check that the old members are stopped',
     )
-    .option('--tls-cert <file>', 'certificate of a member, for the same question')
-    .option('--tls-key <file>', 'the key of that certificate')
-    .option('--tls-ca <file>', 'the CAs of the members')
+    .option('--tls-cert <file>', 'member certificate, used to check that the old members are stopped')
+    .option('--tls-key <file>', 'private key for --tls-cert')
+    .option('--tls-ca <file>', 'CA certificates of the members')
     .action(async (folders: readonly string[], flags: Omit<RecoverFlags, 'actor'>) =>
       (await import('../member/recover.js')).runRecover(folders, { ...flags, ...byline({}) }),
     )
     .examples([
       [
         '/mnt/r1 /mnt/r3 --to /var/lib/rollcall2',
-        'only says which folder is the newest, and what may be missing',
+        'dry run: show the newest directory and what may be lost',
       ],
-      ['/mnt/r1 /mnt/r3 --to /var/lib/rollcall2 --accept-data-loss', 'makes the new folder'],
+      ['/mnt/r1 /mnt/r3 --to /var/lib/rollcall2 --accept-data-loss', 'create the new data directory'],
       [
         '/var/lib/rollcall --to /var/lib/rollcall --accept-data-loss',
-        'in place, where a disk is mounted',
+        'recover in place, for example on a mount point',
       ],
     ]);
 }

@@ -33,20 +33,20 @@ interface Call {
 
 export function addCall(program: Command): void {
   program
-    .child('call', 'send one HTTP request to an instance of a service and print the answer')
+    .child('call', 'send one HTTP request to an instance of a service and print the response')
     .argument('<service>', 'name of the service', parseName)
     .argument('[path]', 'path and query', '/')
     .option('-X, --request <method>', 'GET, or POST with --data')
     .option('-d, --data <text>', 'body to send')
     .option('-H, --header <name: value>', 'header to send, repeatable', parseHeader)
     .option('-i, --include', 'print instance and status on stderr')
-    .duration('--timeout <duration>', 'give up after this long', TIMEOUT_MS_DEFAULT)
+    .duration('--timeout <duration>', 'request timeout', TIMEOUT_MS_DEFAULT)
     .clientAction((client, service: string, path: string, options: Omit<Call, 'path'>) =>
       runCall(client, service, { ...options, path }),
     )
     .examples([
-      ['web /health', 'the body on stdout; exit code 1 unless the status is 2xx'],
-      ['-i web /health', 'and on stderr which instance answered'],
+      ['web /health', 'print the body; exit code 1 unless the status is 2xx'],
+      ['-i web /health', 'also print the responding instance on stderr'],
       ["web /jobs -d '{\"n\":1}' -H 'content-type: application/json'", 'a POST'],
     ]);
 }
@@ -79,7 +79,7 @@ async function runCall(client: Client, service: string, call: Call): Promise<voi
   const { status } = await view.run(attempt, { timeoutMs: call.timeout }).catch((error) => {
     throw explained(error, service, last);
   });
-  if (status < 200 || status > 299) throw new Failure(`${service} answered ${status}`);
+  if (status < 200 || status > 299) throw new Failure(`${service} responded with status ${status}`);
 }
 
 /**
@@ -94,7 +94,7 @@ function explained(error: unknown, service: string, instance: Instance | undefin
       ? new UsageError(error.message, 'see `rollcall call --help`')
       : error;
   }
-  const message = `${service}/${instance.id} cannot be reached at ${instance.url}: ${cause}`;
+  const message = `${service}/${instance.id} is unreachable at ${instance.url}: ${cause}`;
   const hint = `is it running? see \`rollcall why ${service}/${instance.id}\``;
   return new Failure(message, hint);
 }
@@ -119,8 +119,8 @@ async function send(call: Call, instance: Instance, context: RunContext): Promis
 function target(instance: Instance, path: string): string {
   if (!/^https?:/.test(instance.url)) {
     throw new UsageError(
-      `${instance.service}/${instance.id} speaks ${instance.protocol}, not HTTP`,
-      `take its address from \`rollcall url ${instance.service}\` and use a client that speaks it`,
+      `${instance.service}/${instance.id} uses ${instance.protocol}, not HTTP`,
+      `get its address with \`rollcall url ${instance.service}\` and use a client for that protocol`,
     );
   }
   return `${instance.url.replace(/\/$/, '')}/${path.replace(/^\//, '')}`;
@@ -136,7 +136,7 @@ function pickHealthy(view: Discovery): Instance {
   const { service, instances, settings } = view;
   const healthy = route(instances, splitOf(settings)).endpoints.filter(isHealthy);
   if (healthy.length > 0) return healthy[randomInt(healthy.length)]!;
-  throw new RollcallError('NO_INSTANCE', `${service}: only suspects receive traffic`);
+  throw new RollcallError('NO_INSTANCE', `${service}: no healthy instance; only suspect instances receive traffic`);
 }
 
 export function addUrl(program: Command): void {
@@ -148,6 +148,6 @@ export function addUrl(program: Command): void {
     })
     .examples([
       ['web', 'http://127.0.0.1:41873'],
-      ['curl "$(rollcall url web)/health"', 'ask one that is UP'],
+      ['curl "$(rollcall url web)/health"', 'call an instance that is UP'],
     ]);
 }

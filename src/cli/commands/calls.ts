@@ -49,7 +49,7 @@ export function addCalls(program: Command): void {
   program
     .child(
       'calls',
-      'show how calls go, as callers see it: requests, failures and how long they took',
+      'show call statistics reported by callers: requests, failures and latency',
     )
     .argument('[service]', 'show each instance of this service', parseName)
     .duration(
@@ -73,8 +73,8 @@ export function addCalls(program: Command): void {
       if (calls.split !== '') note(describeSplit(calls.reports));
     })
     .examples([
-      ['', 'all services, the busiest first'],
-      ['web', 'which instance fails, or is slow'],
+      ['', 'all services, busiest first'],
+      ['web', 'find failing or slow instances'],
       ['--since 5m -o json', 'one JSON array'],
     ]);
 }
@@ -83,7 +83,7 @@ export function noteDeniedReports(service: string, { deniedReports }: Calls): vo
   if (deniedReports === 0) return;
   const ignored = `ignored ${count(deniedReports, 'call report')} since the split was last changed`;
   note(
-    `${ignored}: the callers lack "report ${service}". Grant it to those that you trust; the members log who they are (access.denied)`,
+    `${ignored}: the callers lack the permission "report ${service}". Grant it to trusted callers; the members log their identities (access.denied)`,
   );
 }
 
@@ -102,7 +102,7 @@ function describeSplit(reports: readonly SplitCalls[]): string {
 function describeSum(sum: ServiceCalls): string {
   const { service, requests, failures, callers } = sum;
   const [median, p99] = [describeLatency(sum.medianMs), describeLatency(sum.p99Ms)];
-  const numbers = `${count(requests, 'request')} of ${count(callers, 'caller')}, ${failures} failed`;
+  const numbers = `${count(requests, 'request')} from ${count(callers, 'caller')}, ${failures} failed`;
   return `${service}: ${numbers}; median ${median}, p99 ${p99}, slowest ${describeLatency(sum.maxMs)}`;
 }
 

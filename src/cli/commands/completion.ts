@@ -26,20 +26,20 @@ const ASK_MS_MAX = 300;
 
 export function addCompletion(program: Command): void {
   program
-    .child('completion', 'print a script that completes commands, options and names in the cluster')
-    .addArgument(new Argument('<shell>', 'whose').choices(SHELLS))
+    .child('completion', 'print a shell completion script for commands, options and cluster names')
+    .addArgument(new Argument('<shell>', 'the shell to complete for').choices(SHELLS))
     .action((shell: Shell) => {
       process.stdout.write(completionScript(shell));
     })
     .examples([
-      ['source <(rollcall completion bash)', 'now; for good, add this line to ~/.bashrc'],
+      ['source <(rollcall completion bash)', 'for this shell; add the line to ~/.bashrc to keep it'],
       ['source <(rollcall completion zsh)', 'after compinit, in ~/.zshrc'],
       ['fish | source', 'in ~/.config/fish/config.fish'],
     ]);
   program
     .child(
       '__complete [words...]',
-      'candidates for the next word; called by the scripts of `completion`',
+      'print completion candidates; called by the `completion` scripts',
       { hidden: true },
     )
     .action((words: readonly string[]) => complete(program, words));
@@ -209,13 +209,13 @@ const LIVE_OPTIONS: Readonly<Record<string, LiveKind>> = {
  * Descriptions of the balancing policies. The Record type forces an entry for every new balancer.
  */
 const POLICIES: Readonly<Record<BalancerName, string>> = {
-  p2c: 'of two random ones, the one with fewer requests under way',
-  'p2c-ewma': 'of two random ones, the one with less latency and requests under way',
-  'round-robin': 'each in turn, whatever its weight',
-  'weighted-round-robin': 'in turns by weight',
-  random: 'at random by weight',
-  'ring-hash': 'the same key on the same instance',
-  rendezvous: 'the same key on the same instance, and the fewest keys move',
+  p2c: 'the one with fewer in-flight requests, of two random instances',
+  'p2c-ewma': 'the one with lower latency and load, of two random instances',
+  'round-robin': 'round-robin, ignoring weights',
+  'weighted-round-robin': 'round-robin by weight',
+  random: 'weighted random choice',
+  'ring-hash': 'consistent hashing: the same key goes to the same instance',
+  rendezvous: 'rendezvous hashing: like ring-hash, but the fewest keys move',
 };
 
 /** The parsed command line up to, but not including, the word that is being completed. */
@@ -417,7 +417,7 @@ async function paths(client: Client, { word }: Completion): Promise<Candidate[]>
   return nodes.flatMap(({ path, stat }) => {
     const node = { value: path, about: stat.kind };
     if (stat.childCount === 0) return [node];
-    return [node, { value: childPath(path, ''), about: `${stat.childCount} below` }];
+    return [node, { value: childPath(path, ''), about: `${stat.childCount} ${stat.childCount === 1 ? 'child' : 'children'}` }];
   });
 }
 

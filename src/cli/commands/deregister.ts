@@ -38,10 +38,10 @@ type DeregisterOptions = Flags & { readonly suspects?: true; readonly for?: numb
 export function addDeregister(program: Command): void {
   program
     .child('deregister', 'deregister an instance, or all suspects of a service')
-    .argument('<service/id>', 'the instance; with --suspects the service', parseTarget)
+    .argument('<service/id>', 'the instance; with --suspects, the service', parseTarget)
     .option(
       '--suspects',
-      'all that timed out, served or not, and all that did not come back after a restore',
+      'all instances that timed out (served or not) or did not re-register after a restore',
     )
     .option(
       '--reason <text>',
@@ -49,7 +49,7 @@ export function addDeregister(program: Command): void {
     )
     .option(
       '--for <duration>',
-      'refuse its id for this long, or forever; default: it may register again at once',
+      'block the ID for this long, or forever; default: it may register again immediately',
       parseSpan,
     )
     .dryRun()
@@ -60,13 +60,13 @@ export function addDeregister(program: Command): void {
         'id' in target
           ? `--suspects takes a service, not the instance ${describeInstanceName(target)}`
           : `${target.service} is a service, not an instance`;
-      throw new UsageError(wrong, 'name SERVICE/ID, or SERVICE with --suspects');
+      throw new UsageError(wrong, 'specify SERVICE/ID, or SERVICE with --suspects');
     })
     .examples([
-      ['web/a --dry-run', 'what would remain, and how many subscribers hear of it'],
-      ['web/a', 'it may register again at once'],
-      ['web/a --for 1h --reason "bad build"', 'or until `rollcall undrain web/a`'],
-      ['web --suspects --reason "rack 7 is off"', 'they are not coming back'],
+      ['web/a --dry-run', 'preview the remaining instances and affected subscribers'],
+      ['web/a', 'the instance may register again immediately'],
+      ['web/a --for 1h --reason "bad build"', 'block it for 1 h, or until `rollcall undrain web/a`'],
+      ['web --suspects --reason "rack 7 is off"', 'remove suspects that will not return'],
     ]);
 }
 
@@ -85,7 +85,7 @@ async function runSuspects(
   options: DeregisterOptions,
 ): Promise<void> {
   if (options.for !== undefined)
-    throw new UsageError('--for is about one id', 'leave it out: suspects may register again');
+    throw new UsageError('--for applies only to a single instance', 'omit it: suspects may register again');
   checkReason(options);
   const [{ instances }, remembered] = await Promise.all([
     client.instances(service),
@@ -137,7 +137,7 @@ async function once(
 ): Promise<Deed> {
   if (!(await isOnRoll(client, name))) {
     const who = describeInstanceName(name);
-    const hint = `see \`rollcall why ${who}\`; to refuse its id from now on, add --for`;
+    const hint = `see \`rollcall why ${who}\`; to block its ID from now on, add --for`;
     throw new Failure(`${who} is not registered`, hint);
   }
   return {
@@ -152,7 +152,7 @@ function keepOff(client: Client, options: DeregisterOptions): Deed {
   const until = endOf(options.for, now);
   const { reason } = options;
   return {
-    done: `deregistered; its id is refused ${describeUntil(until, now)}`,
+    done: `deregistered; its ID is blocked ${describeUntil(until, now)}`,
     perform: ({ service, id }) => client.admin.block(service, id, { reason, until }),
   };
 }
@@ -162,14 +162,14 @@ type DrainOptions = Flags & { readonly for?: number | 'forever'; readonly force?
 export function addDrain(program: Command): void {
   program
     .child('drain', 'mark instances as DRAINING: callers stop using them')
-    .argument('<service/id...>', 'the instances', parseInstanceNames)
+    .argument('<service/id...>', 'the instances to drain', parseInstanceNames)
     .option('--reason <text>', 'required; shown by `rollcall events audit` and `rollcall why`')
     .option(
       '--for <duration>',
       'expires after this long; default: never, until `undrain`',
       parseSpan,
     )
-    .option('--force', 'even if no instance stays UP')
+    .option('--force', 'drain even if no instance remains UP')
     .dryRun()
     .quickAction(async (client, names: readonly InstanceName[], options: DrainOptions) => {
       checkReason(options);
@@ -188,7 +188,7 @@ export function addDrain(program: Command): void {
       });
     })
     .examples([
-      ['web/a --dry-run', 'what would remain, and how many subscribers hear of it'],
+      ['web/a --dry-run', 'preview the remaining instances and affected subscribers'],
       ['web/a --reason "new disk" --for 10m', 'expires after 10 minutes'],
       ['web/a web/b --reason "rack 4"', 'until `rollcall undrain web/a web/b`'],
     ]);
@@ -197,7 +197,7 @@ export function addDrain(program: Command): void {
 export function addUndrain(program: Command): void {
   program
     .child('undrain', 'undo `drain` or `deregister --for`')
-    .argument('<service/id...>', 'the instances', parseInstanceNames)
+    .argument('<service/id...>', 'the instances to restore', parseInstanceNames)
     .option('--reason <text>', 'shown by `rollcall events audit`')
     .dryRun()
     .quickAction(async (client, names: readonly InstanceName[], { reason, dryRun }: Flags) => {
@@ -214,8 +214,8 @@ export function addUndrain(program: Command): void {
       }
     })
     .examples([
-      ['web/a', 'it shows its own state again'],
-      ['web/a web/b --reason "disk is in"', '`rollcall events audit` shows the reason'],
+      ['web/a', 'the instance returns to its self-reported state'],
+      ['web/a web/b --reason "disk replaced"', '`rollcall events audit` shows the reason'],
     ]);
 }
 
@@ -235,8 +235,8 @@ async function standingOverride(client: Client, name: InstanceName): Promise<Ove
  * the instance.
  */
 function describeLift({ action, actor, reason }: OverrideView): string {
-  const by = `${actor || 'somebody'}${reason === '' ? '' : `: "${reason}"`}`;
+  const by = `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
   return action === 'drain'
     ? `undrained; it was drained by ${by}`
-    : `may register again; its id was refused by ${by}`;
+    : `may register again; its ID was blocked by ${by}`;
 }

@@ -29,8 +29,8 @@ const MEMBERS_MAX = 7;
 const BASE_PORT_MAX = 65_000;
 
 const HELP = `
-A member that is killed is started again after 250 ms. To have it away for longer, stop its process with
-\`kill -STOP\`, and let it go on with \`kill -CONT\`.`;
+A member that is killed is restarted after 250 ms. To simulate a longer outage, pause its process with
+\`kill -STOP\`, and resume it with \`kill -CONT\`.`;
 
 interface DevFlags {
   readonly members: number;
@@ -47,45 +47,45 @@ interface DevFlags {
 export function addDev(program: Command): void {
   const command = program
     .child('dev', 'run a local cluster until Ctrl-C')
-    .option('--members <n>', 'how many: 1, 3, 5 or 7', parseMembers, 3)
+    .option('--members <n>', 'number of members: 1, 3, 5 or 7', parseMembers, 3)
     .option(
       '--data-dir <dir>',
-      'keep the data in this folder (default: a temporary folder, removed on exit)',
+      'keep the data in this directory (default: a temporary directory, removed on exit)',
     )
-    .option('--base-port <port>', 'first port; members add 10 each', parsePort, BASE_PORT);
+    .option('--base-port <port>', "first port; each member's ports are 10 higher than the last", parsePort, BASE_PORT);
   for (const { name, port, guests } of GUEST_DOORS) {
     command
-      .option(`--${name}`, `accept ${guests}, or fail: without it only where the port is free`)
+      .option(`--${name}`, `require a listener for ${guests}; default: only if its port is free`)
       .option(
         `--${name}-port <port>`,
-        `first port for ${guests}; members add 1 each (default: ${port}, moved as far as --base-port is)`,
+        `first port for ${guests}, plus 1 per member (default: ${port}, shifted with --base-port)`,
         parsePort,
       );
   }
   command
-    .option('--for <duration>', 'end after this long', parseSpanOption)
-    .option('--log-level <level>', 'of the members', 'warn')
+    .option('--for <duration>', 'exit after this long', parseSpanOption)
+    .option('--log-level <level>', 'log level of the members', 'warn')
     .addOption(
-      new Option('--demo', 'with servers and a caller: kill them and watch').conflicts([
+      new Option('--demo', 'also run demo servers and a caller, which you can kill and observe').conflicts([
         'members',
         'logLevel',
         ...GUEST_DOORS.flatMap(({ name }) => [name, `${name}Port`]),
       ]),
     )
-    .option('--release', 'with --demo: a bad version gets a few of the users, and is taken back')
+    .option('--release', 'with --demo: roll out a bad version to a few users, then roll it back')
     .action(async (flags: DevFlags) => {
       if (!flags.demo && flags.release)
-        throw new UsageError('--release is a part of the demonstration', 'add --demo');
+        throw new UsageError('--release is a part of the demonstration', '--release requires --demo');
       if (!flags.demo) return runDev(flags);
       const { runDemo } = await import('../demo/demo.js');
       await runDemo(flags);
     });
   command
     .examples([
-      ['', 'three members; `connect()` in this folder finds them'],
-      ['--members 1 --data-dir ./roll', 'one member that keeps its data'],
-      ['--zookeeper', 'fails when programs made for ZooKeeper cannot be let in'],
-      ['--demo', 'k kills the leader, s stops a server, q ends it'],
+      ['', 'three members; `connect()` finds them from this directory'],
+      ['--members 1 --data-dir ./roll', 'one member with persistent data'],
+      ['--zookeeper', 'fail if the ZooKeeper listener cannot be opened'],
+      ['--demo', 'k kills the leader, s stops a server, q quits'],
       ['--demo --for 10s </dev/null', 'one line per event, for ten seconds'],
     ])
     .addHelpText('after', HELP);
@@ -119,7 +119,7 @@ function checkKept(folder: string, members: number): void {
   const kept = plans.filter(({ name }) => existsSync(join(folder, name))).length;
   if (kept <= members) return;
   throw new UsageError(
-    `${folder} holds a cluster of ${kept} members`,
+    `${folder} contains the data of a cluster of ${kept} members`,
     `--members ${kept % 2 === 1 ? kept : kept + 1}, or another folder with --data-dir`,
   );
 }
@@ -140,11 +140,11 @@ function guestsAsked(flags: DevFlags): AskedGuests {
 function parseMembers(text: string): number {
   const members = Number(text);
   if (members % 2 === 1 && members <= MEMBERS_MAX) return members;
-  throw new InvalidArgumentError('Expected 1, 3, 5 or 7: an even number adds no safety.');
+  throw new InvalidArgumentError('Expected 1, 3, 5 or 7: an even number adds no fault tolerance.');
 }
 
 export function parsePort(text: string): number {
   const port = Number(text);
   if (Number.isInteger(port) && port >= 1024 && port <= BASE_PORT_MAX) return port;
-  throw new InvalidArgumentError(`Expected 1024 to ${BASE_PORT_MAX}.`);
+  throw new InvalidArgumentError(`Expected a port from 1024 to ${BASE_PORT_MAX}.`);
 }

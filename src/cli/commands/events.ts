@@ -31,20 +31,20 @@ function columns(now: number): readonly Column<PastEvent>[] {
   return [
     { title: 'TIME', value: ({ time }) => describeTime(time, now) },
     { title: 'EVENT', value: kindOf, paint: (text, event) => paintEvent(text, kindOf(event)) },
-    { title: 'WHAT', value: describeEvent, isText: true },
+    { title: 'DETAILS', value: describeEvent, isText: true },
   ];
 }
 
 export function addEvents(program: Command): void {
   const group = program
-    .child('events', 'show what changed lately: leaders, who came and went, what operators did')
+    .child('events', 'show recent events: leader changes, joins, departures, operator actions')
     .examples([
-      ['', 'the last 15 minutes, the oldest first'],
-      ['audit', 'who drained, deregistered, revoked, set what, since the beginning'],
-      ['slow', 'the requests that took longest'],
+      ['', 'the last 15 minutes, oldest first'],
+      ['audit', 'the audit log of operator actions and value changes'],
+      ['slow', 'the slowest requests'],
     ]);
   group
-    .list('show what changed lately, the oldest first')
+    .list('show recent events, oldest first')
     .duration('--since <duration>', 'how far to look back', SINCE_MS)
     .output('wide')
     .quickAction(async (client, { output, since }: Flags) => {
@@ -54,31 +54,31 @@ export function addEvents(program: Command): void {
     })
     .examples([
       ['', 'the same as `rollcall events`'],
-      ['rollcall events --since 2h -o wide', 'whole lines, wider than the terminal'],
-      ['rollcall events -o json', 'one JSON array, with all that lost instances have in common'],
+      ['rollcall events --since 2h -o wide', 'do not truncate long lines'],
+      ['rollcall events -o json', 'one JSON array, with all common attributes of lost instances'],
     ]);
   group
-    .child('audit', 'list what operators did, and who changed values, the newest first')
-    .option('--limit <n>', 'show at most this many', parseCount, ACTS_DEFAULT)
+    .child('audit', 'show the audit log of operator actions and value changes, newest first')
+    .option('--limit <n>', 'maximum number of entries', parseCount, ACTS_DEFAULT)
     .output('wide')
     .quickAction(async (client, { output, limit }: Flags) => {
       const entries = await takeFirst(client.admin.audit({ values: true }), limit);
       await printRows(entries, output, { row: timedRow, columns: actColumns(Date.now()) });
     })
     .examples([
-      ['', `the last ${ACTS_DEFAULT}: who drained, deregistered, revoked, set what`],
-      ['rollcall tree history /config/limits', 'what a value was before such a change'],
-      ['-o wide', 'whole lines, wider than the terminal'],
+      ['', `the last ${ACTS_DEFAULT} entries: who drained, deregistered, revoked or set what`],
+      ['rollcall tree history /config/limits', 'show the previous values of a changed node'],
+      ['-o wide', 'do not truncate long lines'],
       ['--limit 1000 -o json', 'one JSON array'],
     ]);
   group
-    .child('slow', 'show the requests that took longest, and the largest nodes')
+    .child('slow', 'show the slowest requests and the largest nodes')
     .duration('--since <duration>', 'how far to look back, at most 1h', SINCE_MS)
-    .option('--limit <n>', 'show at most this many of each', parseAtLeastOne, REQUESTS_DEFAULT)
+    .option('--limit <n>', 'maximum number of requests and of nodes', parseAtLeastOne, REQUESTS_DEFAULT)
     .output()
     .quickAction(runSlow)
     .examples([
-      ['', 'what took longest in the last 15 minutes, and who asked for it'],
+      ['', 'the slowest requests of the last 15 minutes, and their clients'],
       ['--since 1h --limit 50 -o json', 'one JSON object'],
     ]);
 }
@@ -91,8 +91,8 @@ function actColumns(now: number): readonly Column<AuditView>[] {
     { title: 'REVISION', value: (row) => String(row.revision), align: 'right' },
     { title: 'ACTION', value: (row) => row.action },
     { title: 'SUBJECT', value: subjectOf },
-    { title: 'WHO', value: (row) => row.actor },
-    { title: 'WHY', value: (row) => row.reason, isText: true },
+    { title: 'ACTOR', value: (row) => row.actor },
+    { title: 'REASON', value: (row) => row.reason, isText: true },
   ];
 }
 
@@ -104,11 +104,11 @@ interface Row extends SlowRequest {
 
 function requestColumns(now: number): readonly Column<Row>[] {
   return [
-    { title: 'TOOK', value: ({ ms }) => `${Math.round(ms)} ms`, align: 'right' },
+    { title: 'DURATION', value: ({ ms }) => `${Math.round(ms)} ms`, align: 'right' },
     { title: 'REQUEST', value: (row) => row.method },
-    { title: 'OF', value: (row) => row.subject },
-    { title: 'ANSWER', value: (row) => row.code },
-    { title: 'AT', value: (row) => row.member },
+    { title: 'SUBJECT', value: (row) => row.subject },
+    { title: 'CODE', value: (row) => row.code },
+    { title: 'MEMBER', value: (row) => row.member },
     { title: 'FROM', value: (row) => row.from },
     { title: 'TIME', value: ({ time }) => describeTime(time, now) },
   ];
@@ -131,7 +131,7 @@ async function runSlow(client: Client, { output, since, limit }: Flags): Promise
   const requests = slowestOf(asked.answers).slice(0, limit);
   if (isDataFormat(output))
     return printObject({ requests: requests.map(requestRow), ...nodes }, output);
-  if (requests.length === 0) printLine('no request took long enough to be kept');
+  if (requests.length === 0) printLine('no slow requests were recorded');
   else printTable(requestColumns(Date.now()), requests);
   printLine('');
   printTable(NODE_COLUMNS, together(nodes.byBytes, nodes.byChildren));

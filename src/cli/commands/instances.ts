@@ -65,7 +65,7 @@ export function withSides(split: Split, instances: readonly Instance[]): Listing
   const value = (row: Instance): string =>
     isOfNew(row, split)
       ? `${nameOf(split)}: ${weight} %`
-      : `others together: ${Number((100 - weight).toFixed(2))} %`;
+      : `all others: ${Number((100 - weight).toFixed(2))} %`;
   const row = (one: Instance) => ({
     ...instanceRow(one),
     side: isOfNew(one, split) ? 'new' : 'old',
@@ -82,7 +82,7 @@ export function addInstances(program: Command): void {
     .examples([
       ['web', 'a table'],
       ['web -o wide', 'with tags, named ports, order, revision and URL'],
-      ['web -o name', 'only ids, for scripts'],
+      ['web -o name', 'only IDs, for scripts'],
       ['web -o json', 'one JSON array'],
     ]);
 }
@@ -103,6 +103,6 @@ export async function listInstances(
   const unserved = suspects.filter(({ served }) => !served);
   if (unserved.length === 0) return;
   const why = `rollcall why ${service}/${unserved[0]!.instance.id}`;
-  const remembered = `${count(unserved.length, 'suspect')} remembered but not served`;
+  const remembered = `${count(unserved.length, 'suspect')} tracked but not served`;
   note(printable(`${service}: ${remembered}; see \`${why}\``));
 }

@@ -33,29 +33,29 @@ const STATUS_MS_MAX = 2_000;
 const NUMBERS_MAX = 255;
 
 const LOST =
-  'somebody deleted its node, ended its session or took its rights, or this machine stood still: see `rollcall events audit` and `rollcall events`';
+  'its node was deleted, its session was closed, its permissions were revoked, or this machine was paused: see `rollcall events audit` and `rollcall events`';
 
 const HELP = `
-COMMAND runs while this command holds the lock; the lock is released when COMMAND ends. Others wait, and get the
-lock in the order in which they asked. Without --timeout they wait for ever, even if the cluster has no quorum:
+COMMAND runs while this command holds the lock; the lock is released when COMMAND exits. Other processes get the
+lock in FIFO order. Without --timeout they wait forever, even if the cluster has no quorum,
 so use -n or --timeout in cron jobs.
 
 The exit code is that of COMMAND, or:
-  1    another process holds the lock, after -n or --timeout: COMMAND did not run (-E asks for another code)
-  2    the command line is wrong
-  3    no quorum: nobody knows who holds the lock; COMMAND did not run, or was ended
-  ${EXIT.lost}  the lock was lost: COMMAND was ended before it had finished
-  ${EXIT.timeout}  the cluster did not answer in time: COMMAND did not run
+  1    another process holds the lock, after -n or --timeout: COMMAND did not run (-E changes this code)
+  2    invalid command line
+  3    no quorum: the lock holder is unknown; COMMAND did not run, or was terminated
+  ${EXIT.lost}  the lock was lost: COMMAND was terminated before it finished
+  ${EXIT.timeout}  the request to the cluster timed out: COMMAND did not run
   ${EXIT.notRun}  another failure, such as a missing role: COMMAND did not run
 When cron runs it with -n on several machines, 1 is normal: another machine does the work.
 
-When the cluster stops answering, COMMAND gets SIGTERM; before the lock can pass to another process, COMMAND
-is killed with its children. If this process is killed, COMMAND ends too, and the next in line gets the lock
-after 10s. For a virtual IP the folder cluster/address of the repository has hold-ip.sh.
+When the cluster stops responding, COMMAND gets SIGTERM; before the lock can pass to another process, COMMAND
+is killed with its children. If this process is killed, COMMAND exits too, and the next waiter gets the lock
+after 10s. For a virtual IP, see cluster/address/hold-ip.sh in the repository.
 
-COMMAND gets the path in ROLLCALL_LOCK, and in ROLLCALL_FENCING_TOKEN a number that rises with every holder.
-A store that refuses lower numbers than it has seen is safe even from a holder that was suspended. With --limit
-there is no such number: several hold the lock at once.`;
+COMMAND gets the lock path in ROLLCALL_LOCK, and a number that increases with every holder in ROLLCALL_FENCING_TOKEN.
+A store that rejects tokens lower than the highest it has seen is safe even from a suspended holder. With --limit
+there is no fencing token, because several processes hold the lock at once.`;
 
 export function addLock(program: Command): void {
   const command: Command = program
@@ -65,19 +65,19 @@ export function addLock(program: Command): void {
       'name of the lock, such as report or web/report, or path of its node',
       parseLock,
     )
-    .argument('<command...>', 'after --: what to run while holding it')
-    .option('--timeout <duration>', 'give up after this long; default: wait', parseSpanOption)
+    .argument('<command...>', 'after --: the command to run while holding the lock')
+    .option('--timeout <duration>', 'stop waiting for the lock after this long; default: wait forever', parseSpanOption)
     .addOption(
-      new Option('-n, --nonblock', 'fail at once if another holds it').conflicts('timeout'),
+      new Option('-n, --nonblock', 'fail immediately if the lock is held').conflicts('timeout'),
     )
     .option(
       '--limit <n>',
-      'so many may hold it at once; the same number wherever it is used',
+      'allow this many concurrent holders; all must use the same limit',
       parseAtLeastOne,
     )
     .option(
       '-E, --conflict-exit-code <n>',
-      'exit code if another process holds it',
+      'exit code if another process holds the lock',
       (text) => Math.min(NUMBERS_MAX, parseCount(text)),
       1,
     )
@@ -86,8 +86,8 @@ export function addLock(program: Command): void {
     )
     .examples([
       ['backup -- ./backup.sh', 'on one machine at a time; the others wait'],
-      ['-n report -- ./report.sh', 'from cron on every machine: one runs it'],
-      ['--timeout 1h index -- ./index.sh', 'from cron: each runs it, one after the other'],
+      ['-n report -- ./report.sh', 'from cron on every machine: only one runs it'],
+      ['--timeout 1h index -- ./index.sh', 'from cron: every machine runs it, one at a time'],
       ['--limit 3 render -- ./render.sh', 'three at a time in the whole cluster; the others wait'],
       [
         'vip -- ./hold-ip.sh 10.0.0.100/24 eth0',
@@ -126,8 +126,8 @@ export function checkName({ path, flags }: Pick<Wanted, 'path' | 'flags'>): void
   if (number === undefined || flags.nonblock !== true) return;
   throw new Exit(
     EXIT.usage,
-    `-n ${number}: -n means "fail at once if another holds it"`,
-    `for ${number} holders at a time write --limit ${number} NAME; a lock called ${number} is /locks/${number}`,
+    `-n ${number}: -n takes no value and means "fail immediately if the lock is held"`,
+    `for ${number} concurrent holders use --limit ${number} NAME; for a lock named ${number} use /locks/${number}`,
   );
 }
 
@@ -151,7 +151,7 @@ async function reachCluster(
       if (cause instanceof WrongAddress) throw cause;
       const why = describeFailure(cause, askedEndpoints(command).join(', ')).message;
       if (why !== said)
-        note(`rollcall: waiting for ${printable(path)}, and for the cluster: ${why}`);
+        note(`rollcall: waiting for ${printable(path)}; the cluster is unavailable: ${why}`);
       said = why;
     }
     await sleep(AGAIN_MS);
@@ -176,12 +176,12 @@ async function runHeld(
   const isLost = doubt.end.aborted;
   await within(systemTime, RELEASE_MS_MAX, held.release()).catch(() => {});
   if (!isLost) return end;
-  const what = `the lock ${printable(path)} may be lost: ${commandLine[0]} was ended`;
+  const what = `the lock ${printable(path)} may have been lost: ${commandLine[0]} was terminated`;
   if (await hasQuorum(client)) throw new Exit(EXIT.lost, what, LOST);
   throw new Exit(
     EXIT.noQuorum,
     what,
-    'the cluster did not confirm it in time: see `rollcall status`',
+    'the cluster did not confirm the lock in time: see `rollcall status`',
   );
 }
 
@@ -256,7 +256,7 @@ export async function acquire(client: Client, { path, flags }: Wanted): Promise<
     const holder = await holderOf(client, path, { timeoutMs }).catch(() => Promise.reject(error));
     if (holder === undefined && !wasHeld) throw error;
     const { timeout } = flags;
-    const when = timeout === undefined ? 'at once' : `in ${describeDuration(timeout)}`;
+    const when = timeout === undefined ? 'immediately' : `within ${describeDuration(timeout)}`;
     throw new HeldElsewhere(
       flags.conflictExitCode,
       `${printable(path)} was not acquired ${when}: another process holds it`,
@@ -302,7 +302,7 @@ async function sayWhy(
     if (holder !== undefined) say(`held by ${holder}`);
     return holder !== undefined;
   } catch {
-    if (!over.aborted) say('and for the cluster, which does not answer');
+    if (!over.aborted) say('but the cluster is not responding');
     return undefined;
   }
 }
@@ -407,7 +407,7 @@ export function lockFailure(error: unknown, path: string, identity?: string): un
   if (identity === undefined || !isRollcallError(error, 'DENIED'))
     return new Exit(EXIT.notRun, message, hint);
   const fix = NAMELESS.test(identity) ? CAUSES.showedNothing.hint : allow(identity, path);
-  return new Exit(EXIT.notRun, `${identity} may not hold the lock ${path}`, fix);
+  return new Exit(EXIT.notRun, `permission denied: ${identity} may not hold the lock ${path}`, fix);
 }
 
 /**
@@ -421,7 +421,6 @@ function grantPath(path: string): string {
 function allow(who: string, path: string): string {
   const place = grantPath(path);
   return (
-    `an admin allows it: \`rollcall access role locker "read ${place}" "write ${place}"\`, then \`rollcall access grant ` +
-    `${who} ROLE locker\`, with the role that it has now for ROLE: those that are not named are taken away`
+    `an admin can allow it: \`rollcall access role locker "read ${place}" "write ${place}"\`, then \`rollcall access grant ` + `${who} ROLE locker\`, where ROLE is its current role: roles that are not listed are revoked`
   );
 }

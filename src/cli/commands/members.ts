@@ -59,7 +59,7 @@ export function addMembers(program: Command): void {
     })
     .examples([
       ['', 'the same as `rollcall members`'],
-      ['rollcall members -o wide', 'with ids, versions and the other addresses'],
+      ['rollcall members -o wide', 'with IDs, versions and the other addresses'],
       [
         'rollcall members -o json | jq -r \'.[] | select(.role == "leader") | .pid\'',
         'for scripts',
@@ -67,7 +67,7 @@ export function addMembers(program: Command): void {
     ]);
   for (const act of ACTS) addAct(group, act);
   group
-    .child('voters', 'set how many members vote; the others stand by as learners')
+    .child('voters', 'set the number of voters; the other members remain learners')
     .argument('<count>', '3, 5 or 7', parseCount)
     .dryRun()
     .option('--reason <text>', REASON)
@@ -75,13 +75,13 @@ export function addMembers(program: Command): void {
       tell(flags, client.admin.setVoters(count, pick(flags, 'dryRun', 'reason'))),
     )
     .examples([
-      ['5 --dry-run', 'who would vote then'],
-      ['5', 'survive the loss of two: start two more members with --join'],
+      ['5 --dry-run', 'preview which members would be voters'],
+      ['5', 'tolerate two failures; start two more members with --join'],
     ]);
   group.examples([
-    ['', 'who leads, who votes, and how far each is behind'],
-    ['remove r2 --dry-run', 'what it would do to the quorum'],
-    ['transfer-leader r3', 'before work on the machine of the leader'],
+    ['', 'show the leader, the voters and their replication lag'],
+    ['remove r2 --dry-run', 'preview the effect on the quorum'],
+    ['transfer-leader r3', 'before maintenance on the current leader'],
   ]);
 }
 
@@ -95,27 +95,27 @@ function rowOf(all: readonly MemberView[]): (row: MemberView) => object {
 }
 
 const ACTS: readonly (readonly [MemberAction, string, string])[] = [
-  ['add', 'let a new member use the name of a removed one', 'r2 is waiting with --join'],
-  ['promote', 'let a learner vote', 'a fourth voter is no safer than three: add a fifth too'],
+  ['add', 'allow a new member to reuse the name of a removed one', 'admit r2, which is waiting with --join'],
+  ['promote', 'promote a learner to voter', 'four voters are no safer than three: add a fifth too'],
   [
     'remove',
-    'remove a member for good: no new member can use its name',
-    'its machine is gone for good',
+    'remove a member permanently; new members cannot reuse its name',
+    'after its machine is permanently lost',
   ],
-  ['transfer-leader', 'make a member the leader', 'before work on the machine of the leader'],
+  ['transfer-leader', 'transfer leadership to a member', 'before maintenance on the current leader'],
 ];
 
 function addAct(group: Command, [action, description, example]: (typeof ACTS)[number]): void {
   const command = group
     .child(action, description)
-    .argument('<name>', 'as `rollcall members` lists it')
+    .argument('<name>', 'member name, as listed by `rollcall members`')
     .dryRun()
     .option('--reason <text>', REASON);
   command.quickAction((client, name: string, flags: Flags) =>
     tell(flags, client.admin.changeMember(action, name, pick(flags, 'dryRun', 'reason'))),
   );
   command.examples([
-    ['r2 --dry-run', 'what it would do to the quorum'],
+    ['r2 --dry-run', 'preview the effect on the quorum'],
     ['r2', example],
   ]);
 }
@@ -124,20 +124,20 @@ export function addUpgrade(program: Command): void {
   program
     .child(
       'upgrade',
-      'enable what a newer build adds, once every member runs it; no member can go back then',
+      'enable the features of a newer build once all members run it; this prevents downgrades',
     )
     .dryRun()
     .option(
       '--auto',
-      'from now on do this automatically, as soon as every member runs the newer build',
+      'from now on, upgrade automatically once all members run a newer build',
     )
     .option('--reason <text>', REASON)
     .quickAction((client, flags: Flags & { readonly auto?: true }) =>
       tell(flags, client.admin.upgrade(pick(flags, 'dryRun', 'reason', 'auto'))),
     )
     .examples([
-      ['--dry-run', 'what it brings, or which members are not upgraded yet'],
-      ['', 'after the last member, when all is well; no member can go back then'],
+      ['--dry-run', 'show what it enables, or which members are not upgraded yet'],
+      ['', 'after the last member is upgraded and healthy; cannot be undone'],
     ]);
 }
 
@@ -160,5 +160,5 @@ async function tell({ dryRun }: Flags, asked: Promise<string>): Promise<void> {
     if (!isRollcallError(error) || !SELF_EXPLAINING.includes(error.code)) throw error;
     throw new Exit(error.code === 'NO_QUORUM' ? EXIT.noQuorum : EXIT.failure, error.message);
   });
-  printText(dryRun ? `nothing is changed yet; done, it would say: ${text}` : text);
+  printText(dryRun ? `dry run, nothing was changed; the result would be: ${text}` : text);
 }

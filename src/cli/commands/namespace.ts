@@ -17,7 +17,7 @@ const COLUMNS: readonly Column<NamespaceView>[] = [
   { title: 'NODES', value: nodesOf, align: 'right' },
   { title: 'SESSIONS', value: (row) => `${row.sessions}`, align: 'right' },
   {
-    title: 'BYTES MAX',
+    title: 'BYTE QUOTA',
     value: ({ maxBytes }) => (maxBytes === 0 ? '' : describeSize(maxBytes)),
     align: 'right',
   },
@@ -25,28 +25,28 @@ const COLUMNS: readonly Column<NamespaceView>[] = [
 
 export function addNamespace(program: Command): void {
   const group = program
-    .child('namespace', 'keep environments apart: each with its own services, nodes and rights')
+    .child('namespace', 'manage namespaces, each with its own services, nodes and permissions')
     .examples([
-      ['create staging', 'a part of the cluster of its own'],
-      ['rollcall --namespace staging register web -- node server.js', 'a server there'],
-      ['rollcall --namespace staging access token create ci --role operator', 'a token for there'],
-      ['rollcall --namespace staging tree quota / --nodes 10000', 'how much may stand there'],
+      ['create staging', 'create an isolated environment'],
+      ['rollcall --namespace staging register web -- node server.js', 'register a server in it'],
+      ['rollcall --namespace staging access token create ci --role operator', 'create a token for it'],
+      ['rollcall --namespace staging tree quota / --nodes 10000', 'set its quota'],
     ]);
   // Namespaces are always managed from the default namespace, whatever ROLLCALL_NAMESPACE says.
   group.hook('preAction', () => {
     process.env.ROLLCALL_NAMESPACE = '';
   });
   group
-    .list('list namespaces, with how much is in each')
+    .list('list namespaces and their usage')
     .output()
     .quickAction(async (client, { output }: Flags) => {
       const found = await client.admin.namespaces();
       await printRows(found, output, { row: (row) => row, columns: COLUMNS });
     })
-    .examples([['', '`default` is where everybody else is']]);
+    .examples([['', 'clients that specify no namespace use `default`']]);
   group
     .child('create', 'create a namespace')
-    .argument('<name>', 'small letters, digits, dashes, dots')
+    .argument('<name>', 'lowercase letters, digits, dashes and dots')
     .option('--reason <text>', REASON)
     .quickAction(async (client, name: string, { reason }: Flags) => {
       const revision = await client.admin
@@ -55,11 +55,11 @@ export function addNamespace(program: Command): void {
       const use = `use it with --namespace ${name}`;
       printText(`namespace ${name} created, revision ${revision}: ${use}`);
     })
-    .examples([['staging', 'nobody has rights in it yet']]);
+    .examples([['staging', 'a new namespace has no role bindings yet']]);
   group
     .child('remove', 'remove a namespace, with its tokens, rules and quotas')
-    .argument('<name>', 'as it was created')
-    .option('-r, --recursive', 'with its nodes; otherwise it must have none')
+    .argument('<name>', 'name of the namespace')
+    .option('-r, --recursive', 'also delete its nodes; otherwise it must be empty')
     .option('--reason <text>', REASON)
     .quickAction(async (client, name: string, { recursive, reason }: Flags) => {
       const removed = client.admin
@@ -69,13 +69,13 @@ export function addNamespace(program: Command): void {
       printText(`namespace ${name} removed, revision ${revision}`);
     })
     .examples([
-      ['staging', 'refused while clients or nodes are there'],
-      ['staging --recursive', 'its nodes are gone for ever'],
+      ['staging', 'fails while it has clients or nodes'],
+      ['staging --recursive', 'also deletes its nodes permanently'],
     ]);
 }
 
 function inUse(name: string, error: unknown): unknown {
   if (!isRollcallError(error, 'NOT_EMPTY')) return error;
-  const hint = `\`rollcall --namespace ${name} sessions\` names its clients; --recursive deletes its nodes with it`;
+  const hint = `\`rollcall --namespace ${name} sessions\` lists its clients; --recursive also deletes its nodes`;
   return new Failure(error.message, hint);
 }

@@ -40,37 +40,37 @@ const STEPS = '1,5,25,100';
 const EVERY_MS = 600_000;
 
 const HELP = `
-A step advances after --every, once callers have reported 500 responses of the new version and none of them sees it do
+A step advances after --every, once callers have reported 500 responses of the new version and no caller sees it perform
 worse than the old one. The version is rolled back, with exit code 1, if it fails more often, returns more 4xx, or has a
 median latency beyond both latency limits. The exit code is 0 after the last step.
 
 The --verify command runs through the shell once at each step, with ROLLCALL_SERVICE, ROLLCALL_VERSION (as version=8),
 ROLLCALL_WEIGHT (percent) and ROLLCALL_URLS (the new version's instances, separated by spaces). Its failure or timeout
-rolls back. Where no caller reports, its success advances the step after --every. The command is not stored, so
+rolls back. If no caller reports, its success advances the step after --every. The command is not stored, so
 \`rollcall rollout resume\` needs the flag again.
 
-Where it stands is written among the settings of the service. If this command ends early, the share stays as it is, and
-nobody takes a bad version back: \`rollcall rollout resume\` goes on from there, on any machine. Setting the split by hand
+The rollout's state is stored in the service's settings. If this command exits early, the traffic split stays as it is and
+a bad version is not rolled back: \`rollcall rollout resume\` continues from there, on any machine. Setting the split manually
 ends the rollout.`;
 
 export function addRollout(program: Command): void {
   const group = program
-    .child('rollout', 'give users a new version step by step, and take it back when it fails')
+    .child('rollout', 'shift traffic to a new version step by step, and roll back if it fails')
     .examples([
-      ['start web version=8', '1, 5, 25 and 100 % of the users, in 40 minutes at least'],
-      ['undo web', 'all users get the old version again, at once'],
+      ['start web version=8', '1, 5, 25 and 100% of users, over at least 40 minutes'],
+      ['undo web', 'roll back all users to the old version immediately'],
     ]);
   addStart(group);
-  add(group, 'status', 'show where it stands, and how both versions do')
+  add(group, 'status', 'show the progress of a rollout and the results of both versions')
     .output()
     .quickAction(printStatus)
-    .examples([['web', 'and `-o json` for scripts']]);
-  add(group, 'pause', 'stay at this share; a version that fails is taken back all the same')
+    .examples([['web', 'add `-o json` for scripts']]);
+  add(group, 'pause', 'hold the current percentage; a failing version is still rolled back')
     .quickAction(async (client, service: string) => {
       say(await alter(client, service, to('paused'), 'rollout paused'));
     })
     .examples([['web', 'until `rollcall rollout resume web`']]);
-  addVerifyOptions(add(group, 'resume', 'go on, and lead it until the end if nobody else does'))
+  addVerifyOptions(add(group, 'resume', 'continue a rollout, and drive it if no other process does'))
     .clientAction(async (client, service: string, flags: VerifyFlags) => {
       const verify = verifyOf(service, flags);
       const resume = (rollout: Rollout): Rollout => {
@@ -78,16 +78,16 @@ export function addRollout(program: Command): void {
         checkVerifyFlag(service, rollout, verify !== undefined);
         return running;
       };
-      await alter(client, service, resume, 'rollout goes on');
+      await alter(client, service, resume, 'rollout resumed');
       await follow(client, service, { isPatient: false, verify });
     })
-    .examples([['web', 'also when the machine that led it is gone']]);
-  add(group, 'undo', 'give all users the old version again, at once')
+    .examples([['web', 'also works after the machine that drove it has failed']]);
+  add(group, 'undo', 'roll back all users to the old version immediately')
     .option('--reason <text>', REASON)
     .quickAction(async (client, service: string, { reason }: { reason?: string }) => {
-      say(await alter(client, service, back(reason ?? 'it was undone by hand'), reason));
+      say(await alter(client, service, back(reason ?? 'it was undone manually'), reason));
     })
-    .examples([['web --reason "slow pages"', 'nobody else needs to be running']]);
+    .examples([['web --reason "slow pages"', 'works even if no process drives the rollout']]);
 }
 
 function add(group: Command, name: string, about: string): Command {
@@ -109,14 +109,14 @@ interface StartFlags extends VerifyFlags {
 
 function addStart(group: Command): void {
   const { latencyRatio, latencyIncreaseMs, clientErrorPoints } = DEFAULT_LIMITS;
-  const start = add(group, 'start', 'begin, and lead it until the end')
+  const start = add(group, 'start', 'start a rollout and drive it to completion')
     .argument('<tag=value>', 'a tag that only the servers of the new version have', parseVersion)
     .addOption(
-      new Option('--steps <percents>', 'how many of the users get it, step by step')
+      new Option('--steps <percents>', 'percentage of users on the new version at each step')
         .argParser(parseSteps)
         .default(parseSteps(STEPS), STEPS),
     )
-    .duration('--every <duration>', 'stay at each step at least so long', EVERY_MS)
+    .duration('--every <duration>', 'minimum duration of each step', EVERY_MS)
     .option(
       '--max-latency-ratio <factor>',
       'roll back at this multiple of the old median latency; off ignores latency',
@@ -124,30 +124,30 @@ function addStart(group: Command): void {
       latencyRatio,
     )
     .addOption(
-      new Option('--max-latency-increase <duration>', 'but only if the median is this much higher')
+      new Option('--max-latency-increase <duration>', 'roll back for latency only if the median is also this much higher')
         .argParser(parseDurationOption)
         .default(latencyIncreaseMs, describeDuration(latencyIncreaseMs)),
     )
     .option(
       '--max-4xx-increase <points>',
-      'roll back if the share of 4xx is this many points higher; off ignores 4xx',
+      'roll back if the 4xx rate is this many percentage points higher; off ignores 4xx',
       limitParser(0, 100),
       clientErrorPoints,
     );
   addVerifyOptions(start)
     .clientAction(runStart)
     .examples([
-      ['web version=8', '1, 5, 25 and 100 % of the users, in 40 minutes at least'],
-      ['web version=8 --steps 10,100 --every 1m', 'quicker'],
-      ['web version=8 --verify ./smoke-test.sh', 'also for callers without the SDK'],
+      ['web version=8', '1, 5, 25 and 100% of users, over at least 40 minutes'],
+      ['web version=8 --steps 10,100 --every 1m', 'a faster rollout'],
+      ['web version=8 --verify ./smoke-test.sh', 'works even if callers do not use the SDK'],
     ])
     .addHelpText('after', HELP);
 }
 
 function addVerifyOptions(command: Command): Command {
   return command
-    .option('--verify <command>', 'run this at each step; its failure rolls back', parseCommand)
-    .duration('--verify-timeout <duration>', 'fail a run that takes longer', HOOK_MS_DEFAULT)
+    .option('--verify <command>', 'run this command at each step, and roll back if it fails', parseCommand)
+    .duration('--verify-timeout <duration>', 'timeout of the --verify command', HOOK_MS_DEFAULT)
     .hook('preAction', () => {
       if (command.getOptionValue('verify') !== undefined) leaveInitToShell();
     });
@@ -198,7 +198,7 @@ async function printStatus(client: Client, service: string, { output }: Flags): 
   if (isOver(rollout)) return;
   for (const line of describeStep(status)) printLine(line);
   printText(
-    who === undefined ? describeLeaderless(service, rollout, status.verdict) : `led by ${who}`,
+    who === undefined ? describeLeaderless(service, rollout, status.verdict) : `driven by ${who}`,
   );
 }
 
@@ -226,9 +226,9 @@ function parseSteps(text: string): readonly number[] {
   const texts = text.split(',').map((step) => step.trim().replace(/%$/, ''));
   const steps = texts.map(Number);
   if (texts.some((step) => fieldProblem(SPLIT[1], step) !== undefined))
-    throw new InvalidArgumentError(`Expected percents as in ${STEPS}, each ${SHARE}.`);
+    throw new InvalidArgumentError(`Expected percentages such as ${STEPS}, each ${SHARE}.`);
   if (steps.some((step, i) => step <= (steps[i - 1] ?? 0)))
-    throw new InvalidArgumentError(`Expected steps that rise, as in ${STEPS}.`);
+    throw new InvalidArgumentError(`Expected increasing steps, such as ${STEPS}.`);
   return steps;
 }
 
@@ -264,17 +264,17 @@ async function follow(
   // rollout.
   const who = await holderOf(client, rolloutLock(service)).catch(() => undefined);
   if (who !== undefined) {
-    if (!isPatient) return note(`it goes on: ${who} leads it`);
-    note(`${who} leads this rollout: this command goes on when that ends`);
+    if (!isPatient) return note(`the rollout continues, driven by ${who}`);
+    note(`${who} drives this rollout; this command takes over if that process exits`);
   } else if (!isPatient) {
-    note('nobody else leads it: this command leads it until the end');
+    note('no other process drives the rollout; this command will drive it to completion');
   }
   await untilSignal(async (signal) => {
     try {
       tellEnd(service, await conduct({ client, service, time: systemTime, say, verify }, signal));
     } catch (error) {
       if (!signal.aborted) throw error;
-      note(`nobody leads it now: go on with ${resumeLine(service, verify !== undefined)}`);
+      note(`no process drives the rollout now: continue with ${resumeLine(service, verify !== undefined)}`);
     }
   });
 }
@@ -282,7 +282,7 @@ async function follow(
 function tellEnd(service: string, rollout: Rollout | undefined): void {
   if (rollout === undefined)
     throw new Failure(
-      `the split of ${service} was set by hand: the rollout is over`,
+      `the split of ${service} was set manually, which ended the rollout`,
       `see \`rollcall split ${service}\``,
     );
   if (rollout.state === 'done') return say(rollout);
@@ -302,8 +302,8 @@ export function describeLeaderless(
   { requiresVerify }: Pick<Rollout, 'requiresVerify'>,
   verdict: Verdict,
 ): string {
-  const undo = `take it back with \`rollcall rollout undo ${service}\`, or `;
-  return `nobody leads it: ${verdict === 'failing' ? undo : ''}go on with ${resumeLine(service, requiresVerify)}`;
+  const undo = `roll back with \`rollcall rollout undo ${service}\`, or `;
+  return `no process drives the rollout: ${verdict === 'failing' ? undo : ''}continue with ${resumeLine(service, requiresVerify)}`;
 }
 
 function resumeLine(service: string, requiresVerify: boolean): string {

@@ -12,7 +12,7 @@ const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656';
 
 export function addServe(program: Command): void {
   addMemberFlags(program.child('serve', 'run one member of a cluster'))
-    .addOption(new Option('--exit-with-parent', 'end when standard input ends').hideHelp())
+    .addOption(new Option('--exit-with-parent', 'exit when standard input closes').hideHelp())
     .action(async (flags: ServeFlags) => (await import('../member/run.js')).runMember(flags))
     .examples([
       [
@@ -21,9 +21,9 @@ export function addServe(program: Command): void {
       ],
       [
         '--name r2 --data-dir /var/lib/rollcall --join 10.0.0.1:8656,10.0.0.3:8656 --listen 10.0.0.2 --insecure',
-        'joins a running cluster, or takes the place of an r2 whose disk is lost',
+        'join a running cluster, or replace an r2 that lost its disk',
       ],
-      ['--config r1.yaml', 'the same from a file: a setting a line, named as its flag'],
+      ['--config r1.yaml', 'read the settings from a file, with keys named like the flags'],
       [
         'ROLLCALL_LOG_LEVEL=debug rollcall serve --config r1.yaml',
         'flags override the environment, which overrides the file',
@@ -37,47 +37,47 @@ export function addServe(program: Command): void {
  */
 export function addMemberFlags(command: Command): Command {
   command
-    .option('--config <file>', 'YAML with settings named as these flags (ROLLCALL_CONFIG)')
-    .option('--name <name>', 'its name, as in --initial-members (ROLLCALL_NAME, and so on)')
+    .option('--config <file>', 'YAML file with settings named like these flags (ROLLCALL_CONFIG)')
+    .option('--name <name>', 'member name, as in --initial-members (ROLLCALL_NAME, and so on)')
     .option(
       '--cluster <name>',
-      'what the cluster is called: the same at each member (default: rollcall)',
+      'cluster name, the same on every member (default: rollcall)',
     )
-    .option('--data-dir <dir>', 'data folder of this member; it must survive restarts')
+    .option('--data-dir <dir>', 'data directory of this member; it must survive restarts')
     .option(
       '--initial-members <list>',
-      'r1=HOST:PORT,r2=…: the members that start the cluster, by peer address',
+      'r1=HOST:PORT,r2=…: peer addresses of the members that bootstrap the cluster',
     )
     .option(
       '--join <list>',
-      'HOST:PORT,…: peer addresses of a running cluster to join; goes with --initial-members',
+      'HOST:PORT,…: peer addresses of a running cluster to join; can be combined with --initial-members',
     )
     .option(
       '--join-secret-file <file>',
-      'file with a secret that all members share: others are refused',
+      'file with the shared secret that members use to authenticate each other',
     )
     .option(
       '--join-secret-mode <mode>',
-      'accept: let in members without the secret too, while a running cluster gets it (default: require)',
+      'accept: also admit members without the secret, while rolling it out (default: require)',
     )
     .option(
       '--tls-dir <dir>',
-      'folder with NAME.crt, NAME.key and ca.crt, as `rollcall cert` makes them',
+      'directory with NAME.crt, NAME.key and ca.crt, as created by `rollcall cert`',
     )
-    .option('--tls-cert <file>', 'its certificate, by which members and clients know it')
-    .option('--tls-key <file>', 'the key of that certificate')
-    .option('--tls-ca <file>', 'the CAs of the other members, and of clients')
+    .option('--tls-cert <file>', "this member's TLS certificate, presented to members and clients")
+    .option('--tls-key <file>', 'private key for --tls-cert')
+    .option('--tls-ca <file>', 'CA certificates for verifying other members and clients')
     .option(
       '--tls <mode>',
-      'accept or prefer while members and clients change to TLS (default: require)',
+      'use accept or prefer while migrating to TLS (default: require)',
     )
     .option('--listen <host>', 'address to listen on (default: 127.0.0.1)')
     .option(
       '--advertise <host>',
-      'address at which clients and members find it (default: where it listens)',
+      'address that clients and members connect to (default: the listen address)',
     );
   for (const { name, port, purpose, guests, settings = [] } of DOORS) {
-    if (guests !== undefined) command.option(`--${name}`, `accept ${guests} as well`);
+    if (guests !== undefined) command.option(`--${name}`, `enable the listener for ${guests}`);
     const unset = name === 'peer' ? 'from --initial-members' : port;
     command.option(`--${name}-port <port>`, `${purpose} (default: ${unset})`);
     for (const setting of settings)
@@ -86,13 +86,13 @@ export function addMemberFlags(command: Command): Command {
   return command
     .option(
       '--insecure',
-      'accept other machines without certificates: anybody who reaches these ports can do everything',
+      'allow remote connections without TLS: anyone who can reach these ports has full access',
     )
-    .option('--open-metrics', 'let everybody read /metrics, also once rules are enforced')
-    .option('--allowed-hosts <names>', 'further host names for HTTP clients without a token or TLS')
-    .option('--max-connections <n>', 'clients connected at once (default: 20000)')
-    .option('--backup-dir <dir>', 'folder for automatic backups')
-    .option('--backup-every <duration>', 'how often (default: 1h)')
+    .option('--open-metrics', 'serve /metrics without authentication, even when access rules are enforced')
+    .option('--allowed-hosts <names>', 'additional Host names allowed for HTTP clients without a token or TLS')
+    .option('--max-connections <n>', 'maximum number of client connections (default: 20000)')
+    .option('--backup-dir <dir>', 'directory for automatic backups')
+    .option('--backup-every <duration>', 'interval between automatic backups (default: 1h)')
     .option('--backup-keep <n>', 'how many backups to keep (default: 24)')
     .option('--log-level <level>', 'trace, debug, info, warn, error or silent (default: info)');
 }
@@ -101,8 +101,8 @@ export function addMemberFlags(command: Command): Command {
 export function addConfig(program: Command): void {
   const config = program.child('config', 'check the configuration of a member');
   const check = config
-    .child('check', 'show what `serve` would use, and where each value comes from')
-    .argument('[file]', 'as --config');
+    .child('check', 'show the settings that `serve` would use, and the source of each')
+    .argument('[file]', 'configuration file, same as --config');
   addMemberFlags(check)
     .output()
     .action(async (file: string | undefined, flags: ServeFlags & { readonly output: Output }) =>
@@ -112,8 +112,8 @@ export function addConfig(program: Command): void {
       ),
     );
   check.examples([
-    ['r1.yaml', 'every value with its source, or every problem'],
-    ['r1.yaml -o json', 'for scripts; fails when it would not start'],
+    ['r1.yaml', 'show every value with its source, or every error'],
+    ['r1.yaml -o json', 'for scripts; fails if the member would not start'],
   ]);
-  config.examples([['check r1.yaml', 'before `rollcall serve` is run with it']]);
+  config.examples([['check r1.yaml', 'validate the file before running `rollcall serve`']]);
 }

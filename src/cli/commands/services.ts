@@ -73,10 +73,10 @@ function columns(now: number): readonly Column<api.ServiceSummary>[] {
 export function addServices(program: Command): void {
   const group = program.child(
     'services',
-    'list the services and how their instances are; show or set one',
+    'list services and their health; show or configure one',
   );
   group
-    .list('list the services, how their instances are, whether these are enough, and since when')
+    .list('list services with their instance states and health')
     .output('name')
     .quickAction(async (client, { output }: Flags) => {
       const services = await client.services();
@@ -97,14 +97,14 @@ export function addServices(program: Command): void {
       showService(client, service, output),
     )
     .examples([
-      ['web', 'settings, instances, overrides, who left lately'],
+      ['web', 'settings, instances, overrides and recent departures'],
       ["web -o json | jq '.settings.version'", 'for scripts'],
     ]);
   addSet(group);
   group
-    .child('callers', 'list the clients that follow services, and which of them have an old list')
-    .argument('[service]', 'only those that watch this service', parseName)
-    .option('--limit <n>', 'show at most this many', parseAtLeastOne, LIMIT_DEFAULT)
+    .child('callers', 'list the clients that watch services, and whether they are up to date')
+    .argument('[service]', 'only clients that watch this service', parseName)
+    .option('--limit <n>', 'maximum number of clients to show', parseAtLeastOne, LIMIT_DEFAULT)
     .output('wide')
     .quickAction(async (client, service: string | undefined, { output, limit }: Flags) => {
       const { diagnosis } = client.admin;
@@ -120,14 +120,14 @@ export function addServices(program: Command): void {
       if (!isDataFormat(output)) note(describeCounts(members));
     })
     .examples([
-      ['web', 'who calls web; those with the oldest list first'],
-      ['-o json | jq \'.[] | select(.state != "current")\'', 'only those with an old list'],
+      ['web', 'clients that watch web, the most outdated first'],
+      ['-o json | jq \'.[] | select(.state != "current")\'', 'only outdated clients'],
     ]);
   group.examples([
-    ['', 'each with its instances, and whether these are enough'],
-    ['show web', 'settings, instances, subscribers, who left lately'],
-    ['set web --expect 10', 'how many there should be'],
-    ['callers web', 'who calls web, and who has an old list'],
+    ['', 'all services with their instance counts and health'],
+    ['show web', 'settings, instances, subscribers and recent departures'],
+    ['set web --expect 10', 'set the expected number of instances'],
+    ['callers web', 'clients that watch web, and whether they are up to date'],
   ]);
 }
 
@@ -137,7 +137,7 @@ type SetOptions = Flags & SettingsFlags;
 
 function addSet(group: Command): void {
   group
-    .child('set', 'change settings of a service; the others stay')
+    .child('set', 'change some settings of a service and keep the rest')
     .argument('<service>', 'name of the service', parseName)
     .option(
       '--policy <name>',
@@ -146,22 +146,22 @@ function addSet(group: Command): void {
     )
     .option(
       '--minimum-healthy <percent>',
-      'serve suspects too while less than this share of the healthy and suspect instances is healthy; 0: only when none is',
+      'also serve suspects while the healthy share of healthy and suspect instances is below this; 0: only if none is healthy',
       parsePercent,
     )
     .option(
       '--suspect-timeout <duration>',
-      `remember an instance that timed out for this long; 0 turns suspects off; default: ${describeDuration(SUSPECT_TIMEOUT_MS_DEFAULT)}`,
+      `keep a timed-out instance as a suspect for this long; 0 disables suspects; default: ${describeDuration(SUSPECT_TIMEOUT_MS_DEFAULT)}`,
       parseSuspectTimeout,
     )
     .option(
       '--expect <instances>',
-      'how many instances should be UP: with fewer the service is degraded; 0 removes the number',
+      'expected number of UP instances; with fewer, the service is degraded; 0 unsets it',
       parseCount,
     )
     .option(
       '--field <key=value>',
-      'a balancing setting, or x-… for a field of your own, repeatable',
+      'a load balancing setting, or x-… for a custom field, repeatable',
       parseField,
     )
     .option('--unset <key>', 'remove a field, repeatable', collect)
@@ -172,9 +172,9 @@ function addSet(group: Command): void {
     .examples([
       ['web --minimum-healthy 50%', 'serve suspects while fewer than half are healthy'],
       ['web --suspect-timeout 0', 'never serve an instance that timed out'],
-      ['web --expect 10', 'with nine UP, `rollcall status` says that one is missing'],
-      ['web --field breaker.openMs=1000 --field x-owner=ann', 'for all callers'],
-      ['web --policy p2c --if-version 3', 'only if nobody changed them since'],
+      ['web --expect 10', 'with nine UP, `rollcall status` reports one as missing'],
+      ['web --field breaker.openMs=1000 --field x-owner=ann', 'applies to all callers'],
+      ['web --policy p2c --if-version 3', 'only if the settings are still at version 3'],
     ]);
 }
 
@@ -184,7 +184,7 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
   if (flags.every((flag) => flag === undefined)) {
     throw new UsageError(
       'nothing to set',
-      'name a setting: --policy, --minimum-healthy, --suspect-timeout, --expect, --field or --unset',
+      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --expect, --field or --unset',
     );
   }
   const before = await client.admin.service(service);
@@ -197,7 +197,7 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
   }
   if (options.expect) noteUnwatched();
   const undo = before.exists || options.dryRun ? undefined : undoing(service, options);
-  if (undo !== undefined) note(printable(`if that is not the name you meant: ${undo}`));
+  if (undo !== undefined) note(printable(`if the service name was a typo, undo this with: ${undo}`));
 }
 
 /**
@@ -207,7 +207,7 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
 function noteUnwatched(): void {
   const namespace = process.env.ROLLCALL_NAMESPACE || DEFAULT_NAMESPACE;
   if (namespace === DEFAULT_NAMESPACE) return;
-  note(`no metric and no alarm counts services of ${namespace}: see \`rollcall services\` there`);
+  note(`metrics and alerts do not cover services in namespace ${namespace}: check them with \`rollcall services\``);
 }
 
 type Wanted = ReturnType<typeof changedSettings> & Partial<api.ServiceSettingsView>;
@@ -217,7 +217,7 @@ function printDifference(before: api.ServiceDetails, after: Wanted, isDryRun: bo
   const lines = describeDifference(settings, after);
   for (const line of lines) printText(line);
   const verb = isDryRun ? 'would be' : subscribers === 1 ? 'is' : 'are';
-  const told = `${count(subscribers, 'subscriber')} ${verb} told`;
+  const told = `${count(subscribers, 'subscriber')} ${verb} notified`;
   const changes = lines.length === 0 ? 'nothing to change' : told;
   const at =
     isDryRun || lines.length === 0
@@ -303,7 +303,7 @@ function printFacts(
     ['expected', expected === 0 ? describeExpected(0) : describeUp({ expected, up })],
     ...(rollout === undefined ? [] : [['rollout', describeRollout(rollout)] as const]),
     ['fields', describeTags(fields) || 'none'],
-    ['left lately', describeDepartures(departures, now)],
+    ['departures', describeDepartures(departures, now)],
   ]);
   if (overrides.length === 0) return;
   printLine('');
@@ -314,8 +314,8 @@ function overrideColumns(now: number): readonly Column<api.OverrideView>[] {
   return [
     { title: 'OVERRIDE', value: (row) => row.action },
     { title: 'ID', value: (row) => row.id },
-    { title: 'STANDS', value: (row) => describeUntil(row.until, now) },
-    { title: 'WHO', value: (row) => row.actor },
+    { title: 'EXPIRES', value: (row) => describeUntil(row.until, now) },
+    { title: 'ACTOR', value: (row) => row.actor },
     { title: 'REASON', value: (row) => row.reason },
   ];
 }
@@ -342,7 +342,7 @@ export function describeDepartures(departures: readonly api.DepartureView[], now
   const counts = new Map<string, number>();
   for (const { reason } of departures) counts.set(reason, (counts.get(reason) ?? 0) + 1);
   const reasons = [...counts].map(([reason, number]) => `${number} ${reason}`).join(', ');
-  const latest = `the latest ${last.id} ${describeAge(last.time, now)} ago`;
+  const latest = `most recently ${last.id}, ${describeAge(last.time, now)} ago`;
   return `${reasons}; ${latest}: see \`rollcall why ${printable(`${last.service}/${last.id}`)}\``;
 }
 

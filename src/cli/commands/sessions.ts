@@ -58,12 +58,12 @@ const FURTHER_COLUMNS: readonly Column<SessionSummary>[] = [
 ];
 
 export function addSessions(program: Command): void {
-  const group = program.child('sessions', 'list the sessions of clients; show or revoke one');
+  const group = program.child('sessions', 'list client sessions; show or revoke one');
   group
-    .list('list the sessions of clients, in the order in which they were opened')
-    .option('--service <name>', 'only those that hold an instance of this service', parseName)
-    .option('--label <text>', 'only those whose label contains this text')
-    .option('--detached', 'only those whose client disconnected')
+    .list('list client sessions, oldest first')
+    .option('--service <name>', 'only sessions that own an instance of this service', parseName)
+    .option('--label <text>', 'only sessions whose label contains this text')
+    .option('--detached', 'only sessions whose client has disconnected')
     .output('wide', 'name')
     .quickAction(async (client, options: SessionsOptions) => {
       await printRows(await readSessions(client, options), options.output, {
@@ -74,14 +74,14 @@ export function addSessions(program: Command): void {
       });
     })
     .examples([
-      ['', 'who is connected, through which member, since when'],
-      ['rollcall sessions --service web', 'who holds the instances of web'],
-      ['rollcall sessions --label worker --detached', 'disconnected: they may end soon'],
-      ['rollcall sessions -o name', 'only ids, for `rollcall sessions show`'],
+      ['', 'all sessions, with their member and age'],
+      ['rollcall sessions --service web', 'sessions that own instances of web'],
+      ['rollcall sessions --label worker --detached', 'disconnected sessions that may expire soon'],
+      ['rollcall sessions -o name', 'only IDs, for `rollcall sessions show`'],
     ]);
   group
-    .child('show', 'show a session and the nodes that end with it')
-    .argument('<id>', 'as `rollcall sessions` lists it: 0x14c, or 332', parseSessionId)
+    .child('show', 'show a session and its ephemeral nodes')
+    .argument('<id>', 'session ID, as listed by `rollcall sessions`: 0x14c, or 332', parseSessionId)
     .output()
     .quickAction(async (client, id: number, { output }: Flags) => {
       const session = await findSession(client, id);
@@ -90,22 +90,22 @@ export function addSessions(program: Command): void {
       else printDetails(session, Date.now());
     })
     .examples([
-      ['0x14c', 'its client, and the nodes that end with it'],
+      ['0x14c', 'its client and its ephemeral nodes'],
       ["332 -o json | jq -r '.paths[]'", 'for scripts'],
     ]);
   group
-    .child('revoke', 'end a session and remove its nodes')
-    .argument('<id>', 'as `rollcall sessions` lists it: 0x14c, or 332', parseSessionId)
+    .child('revoke', 'close a session and delete its ephemeral nodes')
+    .argument('<id>', 'session ID, as listed by `rollcall sessions`: 0x14c, or 332', parseSessionId)
     .option('--reason <text>', 'required; shown by `rollcall events audit` and `rollcall why`')
     .dryRun()
     .quickAction(runRevoke)
     .examples([
       ['0x14c --dry-run', 'show what would be removed'],
-      ['0x14c --reason "runaway"', 'its client may open another one'],
+      ['0x14c --reason "runaway"', 'its client may open a new session'],
     ]);
   group.examples([
-    ['--service web', 'who holds the instances of web'],
-    ['show 0x14c', 'its client, and the nodes that end with it'],
+    ['--service web', 'sessions that own instances of web'],
+    ['show 0x14c', 'its client and its ephemeral nodes'],
     ['revoke 0x14c --dry-run', 'show what would be removed'],
   ]);
 }
@@ -149,8 +149,8 @@ export function graceOf({ graceMs }: SessionSummary): string {
 async function findSession(client: Client, id: number): Promise<SessionDetails> {
   const session = await client.admin.session(id);
   if (session !== undefined) return session;
-  const message = `no session ${describeSession(id)}: it has ended, or never existed`;
-  throw new Failure(message, 'list them with `rollcall sessions`');
+  const message = `session ${describeSession(id)} not found: it has expired, was closed or never existed`;
+  throw new Failure(message, 'list sessions with `rollcall sessions`');
 }
 
 function printDetails(session: SessionDetails, now: number): void {
@@ -158,7 +158,7 @@ function printDetails(session: SessionDetails, now: number): void {
   printFields([
     ['session', describeSession(id)],
     ['label', label || '-'],
-    ['state', `${stateOf(session)}, last through ${member}, ${count(epoch, 'attachment')} so far`],
+    ['state', `${stateOf(session)}, last connected to ${member}, ${count(epoch, 'connection')} so far`],
     ['opened', describeAgo(openedAt, now)],
     ['timeout', describeDuration(timeoutMs)],
     ['grace', graceOf(session)],
@@ -190,6 +190,6 @@ async function runRevoke(client: Client, id: number, options: Flags): Promise<vo
  */
 export function whatGoes(nodes: number, instances: number): string {
   if (nodes === 0) return 'it has no nodes';
-  const among = instances === 0 ? '' : `, ${count(instances, 'instance')} among them`;
-  return `${count(nodes, 'node')} ${nodes === 1 ? 'goes' : 'go'}${among}`;
+  const among = instances === 0 ? '' : `, including ${count(instances, 'instance')}`;
+  return `${count(nodes, 'node')} deleted${among}`;
 }

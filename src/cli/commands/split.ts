@@ -34,21 +34,21 @@ type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; reado
 
 export function addSplit(program: Command): void {
   program
-    .child('split', 'give a share of the users another version, always the same users; or show it')
+    .child('split', 'route a sticky percentage of traffic to another version, or show the split')
     .argument('<service>', 'name of the service', parseName)
     .argument('[tag=value]', 'a tag that only the servers of the new version have', parseVersion)
-    .option('--weight <percent>', 'how many of the users get it, 0 to 100', parseShare)
-    .option('--end', 'end the split, when the servers of one version are gone')
+    .option('--weight <percent>', 'percentage of users routed to the new version, 0 to 100', parseShare)
+    .option('--end', 'remove the split, once the servers of one version are stopped')
     .option('--yes', 'confirm moving traffic to a version that has only suspects')
     .option('--reason <text>', REASON)
     .dryRun()
     .output()
     .quickAction(runSplit)
     .examples([
-      ['web version=8 --weight 0', 'before its first server starts: no calls yet'],
-      ['web version=8 --weight 5', '5 % of the users get version 8'],
-      ['web version=8 --weight 100', 'all of them'],
-      ['web', 'how it stands'],
+      ['web version=8 --weight 0', 'before its first server starts, so that it gets no calls yet'],
+      ['web version=8 --weight 5', '5% of users get version 8'],
+      ['web version=8 --weight 100', 'all users get version 8'],
+      ['web', 'show the current split'],
       ['web --end', 'once the old servers are stopped'],
     ]);
 }
@@ -73,7 +73,7 @@ async function runSplit(
   const instances = next ? instancesUnder(served, { split, minimumHealthy }) : served.instances;
   const after = { ...served, instances };
   if (isDataFormat(flags.output)) return printObject(rowOf(after, split), flags.output);
-  if (flags.dryRun) printText('nothing is changed yet; it would be so:');
+  if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
   for (const line of describe(after, split)) printText(line);
 }
 
@@ -109,13 +109,13 @@ function parseShare(text: string): number {
  */
 function nextOf(version: string | undefined, { weight, end: isEnd }: SplitFlags) {
   if (isEnd && (version !== undefined || weight !== undefined))
-    throw new UsageError('--end takes neither a version nor a weight', 'leave them out');
+    throw new UsageError('--end takes neither a version nor a weight', 'omit them');
   if (isEnd) return end;
   if (version !== undefined && weight !== undefined) return shareOf(version, weight);
   if (version !== undefined)
-    throw new UsageError('how many of the users?', 'add --weight, such as --weight 5');
+    throw new UsageError('missing weight', 'add --weight, such as --weight 5');
   if (weight !== undefined)
-    throw new UsageError('which version?', 'name a tag of its servers, such as version=8');
+    throw new UsageError('missing version', 'specify a tag of its servers, such as version=8');
   return undefined;
 }
 
@@ -141,15 +141,15 @@ export function describe({ service, instances }: Served, split: Split | undefine
     return [`${service}: no server is UP; ${said} once both versions have one`];
   if (!instances.some(isHealthy) && (its.length === 0 || others.length === 0))
     return [
-      `${service}: no server is UP: ${countServers([...its, ...others])} ${its.length > 0 ? 'with' : 'without'} ${name} serve all users, until one is; then ${said}`,
+      `${service}: no server is UP; until one is, ${countServers([...its, ...others])} ${its.length > 0 ? 'with' : 'without'} ${name} serve all users; then ${said}`,
     ];
   if (its.length === 0)
     return [
-      `${service}: no server with ${name} is UP: the others serve all users, until one is; then ${said}`,
+      `${service}: no server with ${name} is UP; until one is, the others serve all users; then ${said}`,
     ];
   if (others.length === 0)
     return [
-      `${service}: only servers with ${name} are UP: they serve all users, until another is; then ${said}`,
+      `${service}: only servers with ${name} are UP; they serve all users until another server is UP; then ${said}`,
       `\`rollcall split ${service} --end\` ends the split`,
     ];
   const load = (share: number, servers: readonly Instance[]): string =>

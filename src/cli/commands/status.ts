@@ -56,12 +56,12 @@ export function addStatus(program: Command): void {
     .output('wide')
     .option(
       '--wait',
-      'first wait until the next member may be stopped: all follow and have caught up',
+      'first wait until all members have caught up and one can safely be stopped',
     )
     .addOption(
       new Option(
         '--watch [interval]',
-        'show it again and again, with load, callers and recent events (default: every 2s)',
+        'refresh continuously, with load, callers and recent events (default: every 2s)',
       )
         .argParser(parseSpanOption)
         .conflicts(['output', 'wait', 'timeout']),
@@ -73,12 +73,12 @@ export function addStatus(program: Command): void {
         : watchStatus(client, options.watch === true ? WATCH_MS : options.watch),
     )
     .examples([
-      ['', 'quorum, what may fail now, and how each member stands'],
-      ['-o wide', 'and what the cluster holds'],
-      ['--watch', 'as it changes, with load, callers and events; q ends it'],
-      ['--watch | cat', 'the same once, as plain lines'],
-      ['>/dev/null || alert', '3: no quorum; 1: a member does not follow the leader'],
-      ['--wait && ssh r2 …', 'after r1 was upgraded: r2 is next'],
+      ['', 'quorum, failure tolerance and the health of each member'],
+      ['-o wide', 'also show node, session and watch counts'],
+      ['--watch', 'live view with load, callers and events; q quits'],
+      ['--watch | cat', 'print that view once, as plain text'],
+      ['>/dev/null || alert', 'exit code 3: no quorum; 1: a member does not follow the leader'],
+      ['--wait && ssh r2 …', 'in a rolling upgrade, wait for r1 before r2'],
       ['-o json', 'one JSON object'],
     ]);
 }
@@ -89,11 +89,11 @@ const WATCH_MS = 2_000;
 export function addTop(program: Command): void {
   program
     .child('top', 'the same as `rollcall status --watch`', { hidden: true })
-    .duration('--interval <duration>', 'time between two updates', WATCH_MS)
+    .duration('--interval <duration>', 'refresh interval', WATCH_MS)
     .clientAction((client, { interval }: { readonly interval: number }) =>
       watchStatus(client, interval),
     )
-    .examples([['rollcall status --watch', 'the same by its new name']]);
+    .examples([['rollcall status --watch', 'the current name of this command']]);
 }
 
 export async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
@@ -105,7 +105,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
   else printStatus(picture, unhealthy ?? [], output === 'wide');
   for (const row of members) {
     const { name, disk } = row.view ?? row.member;
-    const lag = 'so it cannot lead and falls behind: check the disk of that machine';
+    const lag = 'so it cannot become leader and falls behind: check the disk of that machine';
     if (!isSound(row)) note(`${name}: its disk is ${disk}, ${lag}`);
   }
   for (const { view } of members) {
@@ -119,8 +119,8 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
   if (!standing.hasQuorum) throw noQuorum(picture);
   if (members.some(({ view }) => view?.corrupt === true))
     throw new Failure(
-      'corrupt: the members hold different data and no majority agrees, so nothing is served',
-      'look for CORRUPT in the logs of all members, and restore a backup',
+      "corrupt: the members' states have diverged and no majority agrees, so no requests are served",
+      'search the logs of all members for CORRUPT, and restore a backup',
     );
   const troubles = members.flatMap((row) => troubleOf(row, standing) ?? []);
   if (troubles.length > 0) throw new Failure(troubles.join('\n'));
@@ -166,7 +166,7 @@ function describeQuorum({ standing, members }: Picture): string {
     return `${paint('green', 'yes')}, ${describeFollowing(standing, members)}`;
   const answering = members.filter((row) => !isAbsent(row)).length;
   const where = isWithoutQuorum(standing, members) ? '' : ` at ${standing.name}`;
-  const verb = answering === 1 ? 'answers' : 'answer';
+  const verb = answering === 1 ? 'responds' : 'respond';
   return `${paint('red', 'NO')}${where}, ${answering} of ${members.length} members ${verb}`;
 }
 
@@ -177,9 +177,9 @@ const detailsOf = (status: MemberStatusView): readonly (readonly [string, string
   ['services', String(status.services)],
   ['nodes', String(status.nodes)],
   ['sessions', String(status.sessions)],
-  ['watches', `${status.watches}, at ${status.name}`],
-  ['history', `from revision ${status.compactRevision}, at ${status.name}`],
-  ['checkpoint', `of revision ${status.checkpointIndex}, at ${status.name}`],
+  ['watches', `${status.watches}, on ${status.name}`],
+  ['history', `from revision ${status.compactRevision}, on ${status.name}`],
+  ['checkpoint', `at revision ${status.checkpointIndex}, on ${status.name}`],
 ];
 
 /**
@@ -190,23 +190,22 @@ export function noQuorum({ standing, members }: Picture): Exit {
   const { name } = standing;
   const message = isWithoutQuorum(standing, members)
     ? 'no quorum: writes and consistent reads are unavailable'
-    : `${name} has no quorum, so there are no writes and no consistent reads through it`;
+    : `${name} has no quorum, so writes and consistent reads are unavailable through it`;
   const absent = members.filter(isAbsent);
   if (absent.length === 0) {
     const hint =
-      'the members answer: if they find no leader within a few seconds, check the network between them, then their logs';
+      'all members respond: if they do not elect a leader within a few seconds, check the network between them, then their logs';
     return new Exit(EXIT.noQuorum, message, hint);
   }
   const names = absent.map(({ member }) => member.name).join(', ');
   const hint =
-    `see on their machines whether they run, and start those that do not: ${names}, not heard by ${name}; ` +
-    'only if the disks of most members are lost, see `rollcall recover --help`';
+    `check that these members are running, and start any that are not: ${names} (unreachable from ${name}); ` + 'only if most members have lost their disks, see `rollcall recover --help`';
   return new Exit(EXIT.noQuorum, message, hint);
 }
 
 function openPortsNote(open: readonly MemberView[]): string {
   const names = open.map(({ member }) => member.name).join(', ');
-  return `rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through ${names}: ${PROOF_REMEDY}`;
+  return `access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through ${names}: ${PROOF_REMEDY}`;
 }
 
 const POLL_MS = 250;
@@ -236,10 +235,10 @@ export async function untilWhole(
     }
     const committed = before?.standing.commitIndex ?? 0;
     const hindrance =
-      picture === undefined ? 'no member answers' : whyNotNow(picture, committed, silentMs);
+      picture === undefined ? 'no member responds' : whyNotNow(picture, committed, silentMs);
     if (hindrance === undefined) return picture!;
     if (performance.now() > deadlineMs)
-      throw new Exit(EXIT.timeout, `after ${describeDuration(timeoutMs)}: ${hindrance}`);
+      throw new Exit(EXIT.timeout, `timed out after ${describeDuration(timeoutMs)}: ${hindrance}`);
     if (hindrance !== shown) told(hindrance);
     shown = hindrance;
     before = picture;

@@ -25,10 +25,10 @@ import { note, printLine } from '../output.js';
 
 export function addUi(program: Command): void {
   program
-    .child('ui', 'open the page of the cluster in a browser: what is wrong, who is here, values')
+    .child('ui', 'open the web UI of the cluster in a browser')
     .clientAction(showPage)
     .examples([
-      ['', 'of the local cluster; Ctrl-C ends it'],
+      ['', 'for the local cluster; Ctrl-C stops it'],
       ['--context prod', 'with the token, the CA and the namespace of that context'],
     ]);
 }
@@ -38,7 +38,7 @@ async function showPage(client: Client): Promise<void> {
   const stop = stopSignal(undefined).signal;
   const door = await openUiDoor(relay);
   printLine(door.address);
-  note('for one browser, once; the page works until this command ends (Ctrl-C)');
+  note('this link works once, in one browser; the UI is available until this command exits (Ctrl-C)');
   openBrowser(door.address);
   await aborted(stop);
   door.close();
@@ -168,7 +168,7 @@ const ORIGIN_FORM = /^\/(?![/\\])/;
  */
 const UI_FILE = /^\/(ui(\/(assets\/[\w-]+\.\w+)?)?)?(\?|$)/;
 
-const USED = 'This address works once, in one browser. Run `rollcall ui` again for another one.';
+const USED = 'This link works only once, in one browser. Run `rollcall ui` again to get a new one.';
 
 /**
  * Protects against DNS rebinding and cross-site request forgery. Returns an error message if the
@@ -181,7 +181,7 @@ function problemIn({ headers, method }: IncomingMessage, place: string): string 
   // A cross-site GET is allowed: a link may open the UI, but the linking site cannot read the
   // response.
   const isStranger = method !== 'GET' && site !== undefined && site !== 'same-origin';
-  return isElsewhere || isStranger ? 'Only the page itself may ask here.' : undefined;
+  return isElsewhere || isStranger ? 'Cross-origin requests are not allowed.' : undefined;
 }
 
 function cookieIn({ headers: { cookie = '' } }: IncomingMessage, name: string): string {
@@ -291,7 +291,7 @@ export class Relay {
       }
     }
     const outcome = method === 'GET' ? 'not-applied' : 'unknown';
-    const detail = `no member answers (${problems.join('; ') || 'none is known'})`;
+    const detail = `no member responded (${problems.join('; ') || 'no members are known'})`;
     const problem = { status: 503, title: 'UNAVAILABLE', code: 'UNAVAILABLE', detail, outcome };
     response.writeHead(503, { 'content-type': 'application/problem+json' });
     response.end(JSON.stringify(problem));
@@ -313,7 +313,7 @@ export class Relay {
         headers: { ...headersFor(place), ...passedOn(request), 'content-length': `${body.length}` },
       });
       const ms = method === 'GET' ? READ_MS_MAX : CHANGE_MS_MAX;
-      const timer = setTimeout(() => call.destroy(new Error(`no answer in ${ms / 1_000} s`)), ms);
+      const timer = setTimeout(() => call.destroy(new Error(`timed out after ${ms / 1_000} s`)), ms);
       call.once('response', (answer) => {
         clearTimeout(timer);
         resolve(answer);

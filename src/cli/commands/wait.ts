@@ -25,13 +25,13 @@ interface WaitFlags {
 
 export function addWait(program: Command): void {
   const command: Command = program
-    .child('wait', 'wait until enough instances of a service are UP, or until they are gone')
+    .child('wait', 'wait until enough instances of a service are UP, or are deregistered')
     .argument('<service>', 'name of the service', parseName)
-    .option('--min <n>', 'wait for this many; default: 1', parseAtLeastOne)
+    .option('--min <n>', 'number of UP instances to wait for; default: 1', parseAtLeastOne)
     .option('--id <id>', 'wait for this instance', parseName)
-    .duration('--timeout <duration>', 'give up after this long', TIMEOUT_MS_DEFAULT)
+    .duration('--timeout <duration>', 'maximum time to wait', TIMEOUT_MS_DEFAULT)
     .renamed(
-      new Option('--until <what>', 'up, or gone: no longer registered')
+      new Option('--until <what>', 'condition: up, or gone (no longer registered)')
         .choices(['up', 'gone'])
         .default('up'),
       '--for <what>',
@@ -39,10 +39,10 @@ export function addWait(program: Command): void {
     .action((service: string, flags: WaitFlags) => runWait(command, service, flags))
     .examples([
       ['web', 'until one instance is UP'],
-      ['web --min 3 --timeout 2m', 'exit code 0 when there are three, 124 when not'],
-      ['web --id blue', 'until that one is UP'],
-      ['web --until gone', 'until none is registered any more'],
-      ['web --id blue --until gone', 'until that one has left'],
+      ['web --min 3 --timeout 2m', 'exit code 0 once three are UP, 124 on timeout'],
+      ['web --id blue', 'until the instance blue is UP'],
+      ['web --until gone', 'until no instance is registered'],
+      ['web --id blue --until gone', 'until blue is deregistered'],
       ['db && npm start', 'start once the database is UP'],
     ]);
 }
@@ -65,7 +65,7 @@ async function runWait(command: Command, service: string, flags: WaitFlags): Pro
 function goalOf({ min, for: what, id }: WaitFlags): Goal {
   if (min !== undefined && (what === 'gone' || id !== undefined)) {
     const other = what === 'gone' ? '--until gone' : '--id';
-    throw new UsageError(`--min and ${other} cannot be combined`, 'leave one of them out');
+    throw new UsageError(`--min and ${other} cannot be combined`, 'omit one of them');
   }
   return what === 'gone' ? { type: 'gone', id } : { type: 'up', id, min: min ?? 1 };
 }
@@ -103,7 +103,7 @@ function tookTooLong(discovery: Discovery, goal: Goal, timeoutMs: number): Error
   const { service } = discovery;
   const waited = describeDuration(timeoutMs);
   if (discovery.state === 'PENDING')
-    return new RollcallError('TIMEOUT', `no answer from the cluster in ${waited}`);
+    return new RollcallError('TIMEOUT', `no response from the cluster within ${waited}`);
   const message = `${service}: ${describeFound(goal, discovery)} after ${waited}`;
   if (!isCertain(discovery)) return new RollcallError('TIMEOUT', message);
   return new Exit(EXIT.timeout, message, `see \`rollcall instances ${service}\`, or wait longer`);
@@ -131,7 +131,7 @@ export function isReached(goal: Goal, view: View): boolean {
  * STARTING".
  */
 export function describeFound(goal: Goal, view: View): string {
-  const doubt = view.state === 'STALE' ? ', not confirmed lately' : '';
+  const doubt = view.state === 'STALE' ? ', possibly stale' : '';
   return `${describeCertain(goal, view)}${doubt}`;
 }
 

@@ -22,28 +22,28 @@ import {
 import type { Hooks } from '../watch/hooks.js';
 
 const REASONS = `
-Reasons of a leave:
-  closed        it deregistered itself or closed its session: it was stopped, or has ended
-  disconnected  its process died: the connection closed and did not come back within the grace
-  expired       its session was not heard from for the session timeout
+Leave reasons:
+  closed        it deregistered itself or closed its session: it was stopped or exited
+  disconnected  its process died: the connection closed and was not restored within the grace period
+  expired       its session sent no heartbeat within the session timeout
   deregistered  a client or an operator removed it
-  revoked       an operator ended its session
+  revoked       an operator revoked its session
   restored      the cluster was restored to a state without it`;
 
 const HOOKS = `
-With --exec a command runs for the current list, then after every change: one run at a time; changes during a
+With --exec a command runs for the current list, then after every change: one run at a time. Changes during a
 run lead to one more run for the latest state. Its environment has ROLLCALL_EVENT (snapshot, join, change,
 leave, split when a split changed the URLs, or changes for several at once), ROLLCALL_SERVICE, ROLLCALL_ID,
 ROLLCALL_REASON, ROLLCALL_REVISION, ROLLCALL_INSTANCES (JSON) and ROLLCALL_URLS (of those that receive traffic,
 separated by spaces: splits and weights of 0 are applied, and suspects are a last resort); its standard input
-has all of it as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported and the
-watch goes on. A run that takes longer than --exec-timeout is killed with its children. The list is empty only
+has the same data as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported and the
+watch continues. A run that takes longer than --exec-timeout is killed with its children. The list is empty only
 if the cluster confirmed it, never because a connection was lost. On Ctrl-C or SIGTERM this command waits for
-the current run; a second signal ends both at once, and so does whatever else ends this command.
+the current run; a second signal, or any other exit of this command, stops the run immediately.
 
 With --webhook every change is posted as JSON, in order, with its revision in Rollcall-Revision and a unique
-Idempotency-Key. Connection errors and 5xx are retried for up to a minute; other answers than 2xx are not.
-Changes that are dropped are reported. A receiver that falls far behind gets the whole list, marked as such,
+Idempotency-Key. Connection errors and 5xx are retried for up to a minute; other non-2xx responses are not.
+Dropped changes are reported. A receiver that falls far behind gets a full snapshot, flagged as a resync,
 instead of the changes it missed.`;
 
 type WatchFlags = Flags & {
@@ -62,29 +62,29 @@ interface Watch {
 
 export function addWatch(program: Command): void {
   const command: Command = program
-    .child('watch', 'show who joins, changes and leaves a service, or run a command for it')
+    .child('watch', 'stream the instance events of a service, or run a command on each')
     .argument('<service>', 'name of the service', parseName)
-    .argument('[command...]', 'after --: what --exec runs')
+    .argument('[command...]', 'after --: the command for --exec')
     .option('--exec [command]', 'run a shell command, or the one after --, on every change')
     .addOption(
-      new Option('--debounce <duration>', 'wait until nothing changed for this long')
+      new Option('--debounce <duration>', 'run only after no change for this long')
         .argParser(parseDurationOption)
         .conflicts('each'),
     )
-    .duration('--exec-timeout <duration>', 'end a run that takes longer', HOOK_MS_DEFAULT)
-    .option('--each', 'run for each change, not only for the latest state')
+    .duration('--exec-timeout <duration>', 'timeout of the --exec command', HOOK_MS_DEFAULT)
+    .option('--each', 'run once per change instead of coalescing changes')
     .option('--webhook <url>', 'post every change to this URL', parseWebUrl)
     .output()
     .action((service: string, commandLine: string[], flags: WatchFlags) =>
       runWatch(command, { service, commandLine, flags }),
     )
     .examples([
-      ['web', 'a line for each event'],
-      ['web -o json', 'one JSON object a line: type, time, revision, …'],
-      ['web -o json | jq \'select(.type == "leave") | .reason\'', 'why they left'],
+      ['web', 'one line per event'],
+      ['web -o json', 'one JSON object per line: type, time, revision, …'],
+      ['web -o json | jq \'select(.type == "leave") | .reason\'', 'print only the leave reasons'],
       ['web --exec -- ./reload.sh', 'render a configuration on every change'],
       ["rollcall watch web --exec 'echo $ROLLCALL_URLS' --debounce 200ms", 'through the shell'],
-      ['web --webhook http://127.0.0.1:9000/roll', 'tell another program'],
+      ['web --webhook http://127.0.0.1:9000/roll', 'notify another program'],
     ])
     .addHelpText('after', REASONS)
     .addHelpText('after', HOOKS);
@@ -115,19 +115,19 @@ function hooksOf({ commandLine, flags }: Watch, isShown: boolean): Hooks | undef
   const words = commandLine.length > 0 ? commandLine : undefined;
   if (exec === undefined && (words !== undefined || each || debounce !== undefined)) {
     throw new UsageError(
-      'there is no command to run',
+      'a command, --each and --debounce require --exec',
       'add --exec, as in: watch web --exec -- COMMAND',
     );
   }
   if (exec === true ? words === undefined : exec !== undefined && words !== undefined) {
     throw new UsageError(
-      '--exec takes one command',
-      "write --exec -- COMMAND, or --exec 'COMMAND'",
+      '--exec takes exactly one command',
+      "use --exec -- COMMAND, or --exec 'COMMAND'",
     );
   }
   if (exec === undefined && webhook === undefined) return undefined;
   if (isShown)
-    throw new UsageError('-o cannot be combined with --exec or --webhook', 'leave out -o');
+    throw new UsageError('-o cannot be combined with --exec or --webhook', 'omit -o');
   const command = exec === true ? words : exec;
   return { command, each, debounceMs: debounce ?? 0, timeoutMs: flags.execTimeout, webhook };
 }

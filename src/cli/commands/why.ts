@@ -49,14 +49,14 @@ import { takeFirst } from '../walk.js';
 export function addWhy(program: Command): void {
   program
     .child('why', 'explain why an instance is registered or not, and how it left')
-    .argument('<service[/id]>', 'the instance, or a service for all that left it', parseWhom)
+    .argument('<service[/id]>', 'an instance, or a service to list its departed instances', parseWhom)
     .output()
     .quickAction((client, whom: InstanceName | string, { output }: Flags) =>
       typeof whom === 'string' ? runAbsent(client, whom, output) : runWhy(client, whom, output),
     )
     .examples([
       ['web', 'which instances left, when and how'],
-      ['web/host1-8080', 'how and when it left, through whom, and what to do'],
+      ['web/host1-8080', 'when and why it left, and what to do'],
       ['web/host1-8080 -o json', 'with every recorded departure'],
       ["web/a -o json | jq -r '.departures[-1].reason'", 'for scripts'],
     ]);
@@ -133,7 +133,7 @@ const FLAP_WINDOW_MS = 3_600_000;
  */
 function describeKept({ why, until }: Kept, now: number): string {
   const when = until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
-  return `It ${why}, and its server has not claimed its place since: without a claim it leaves the roll ${when}.`;
+  return `It ${why}, and its server has not re-registered since: unless it does, it is deregistered ${when}.`;
 }
 
 export function describeWhy(facts: WhyFacts, now: number): string[] {
@@ -167,7 +167,7 @@ function presence({ service, id, current, override }: WhyFacts, now: number): st
   const where = place(instance);
   const isDrained = override?.action === 'drain';
   const state = isDrained
-    ? `DRAINING by an operator at ${where}; its own state is ${instance.state}`
+    ? `DRAINING (set by an operator) at ${where}; its self-reported state is ${instance.state}`
     : `${shownState(instance)} at ${where}`;
   return `${name} is registered: ${state}, ${since}, revision ${instance.revision}; ${held}.`;
 }
@@ -175,8 +175,8 @@ function presence({ service, id, current, override }: WhyFacts, now: number): st
 function describeStarting({ refusal, registrar }: Starting): string {
   const seen =
     refusal === undefined
-      ? 'its port accepts connections, so its health check fails, or the server did not say UP yet'
-      : `its port does not accept connections from here (${refusal})`;
+      ? 'its port accepts connections, so either its health check fails or the server has not reported UP yet'
+      : `its port does not accept connections from this machine (${refusal})`;
   const where = registrar === '' ? '' : `; see the output of "${registrar}"`;
   return `It is STARTING because it is not ready yet: ${seen}${where}.`;
 }
@@ -186,18 +186,18 @@ function describeStarting({ refusal, registrar }: Starting): string {
  * direct writes to the tree are not validated.
  */
 function describeUnreachable({ instance }: CurrentInstance): string[] {
-  const problem = instance.port > 0 ? placeProblem(instance) : 'port 0 is none';
+  const problem = instance.port > 0 ? placeProblem(instance) : 'port 0 is not a valid port';
   if (problem === undefined) return [];
-  return [`It is DOWN because callers cannot reach what its node names: ${problem}.`];
+  return [`It is DOWN because callers cannot reach the address in its node: ${problem}.`];
 }
 
 function describeOverride(override: OverrideView, now: number): string {
   const { action, actor, reason, until, revision } = override;
   const does =
     action === 'drain'
-      ? 'An operator drains it, whatever state it reports'
-      : 'An operator keeps it from registering';
-  const by = `${actor || 'unnamed'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
+      ? 'An operator has drained it, regardless of the state that it reports'
+      : 'An operator has blocked it from registering';
+  const by = `${actor || 'unknown actor'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
   const lift = `undo it with \`rollcall undrain ${describeInstanceName(override)}\``;
   return `${does}, ${describeUntil(until, now)} (${by}); ${lift}.`;
 }
@@ -232,11 +232,11 @@ function departure(last: DepartureView, facts: WhyFacts, now: number): string[] 
       ? []
       : [`${refusedWhen}, members refused a caller from its address: ${refusals.join('; ')}.`]),
     ...(lostTokens.length === 0 ? [] : [describeLostTokens(lostTokens)]),
-    ...(advice === undefined ? [] : [`Advice: ${advice}.`]),
+    ...(advice === undefined ? [] : [`Hint: ${advice}.`]),
   ];
 }
 
-const RELISTED = 'The cluster put it back on the list: its server has not registered again.';
+const RELISTED = 'The cluster relisted it as a suspect; its server has not registered again.';
 
 /**
  * Returns whether the instance's node was created after it timed out, which means that the leader
@@ -250,9 +250,9 @@ function isRelisted({ current, suspect }: WhyFacts): boolean {
 function comeback(last: DepartureView, current: CurrentInstance, now: number): string {
   const { instance, joinedTime } = current;
   // A takeover keeps the existing node, so its create revision is older than the departure.
-  if (instance.createRevision < last.revision) return 'Its place in the order was kept.';
+  if (instance.createRevision < last.revision) return 'It kept its position in the join order.';
   const after = describeDuration(Math.max(0, joinedTime - last.time));
-  return `It came back ${after} later, at ${describeTime(joinedTime, now)}.`;
+  return `It registered again ${after} later, at ${describeTime(joinedTime, now)}.`;
 }
 
 /**
@@ -281,17 +281,16 @@ function flapping({ departures }: WhyFacts, now: number): string[] {
   }
   const reasons = [...counts].map(([reason, times]) => `${times} ${reason}`).join(', ');
   const within = describeDuration(found.withinMs);
-  return [`It flaps: it left ${found.leaves} times within ${within} (${reasons}).`];
+  return [`It is flapping: it left ${found.leaves} times within ${within} (${reasons}).`];
 }
 
 /** Describes how far back the service's departure record goes. */
 function describeReach(service: string, record: RecordReach, now: number): string {
   const { departures, oldestTime } = record;
-  if (oldestTime === undefined) return `No instance has left ${service} lately.`;
+  if (oldestTime === undefined) return `No instance has left ${service} recently.`;
   const age = describeAge(oldestTime, now);
   return (
-    `The record of ${service} keeps the last ${DEPARTURES_PER_SERVICE_MAX} registrations that ended; ` +
-    `it holds ${departures}, the oldest of ${age} ago.`
+    `The cluster records the last ${DEPARTURES_PER_SERVICE_MAX} departures of ${service}; ` + `it has ${departures}, the oldest from ${age} ago.`
   );
 }
 
@@ -325,7 +324,7 @@ export function describeAbsent(roll: Roll, now: number): string[] {
   if (absent.length === 0) {
     if (suspects > 0) return [`${present}; see \`rollcall instances ${service}\`.`];
     const left =
-      roll.departures.length === 0 ? 'no instance has left lately' : 'whoever left is back';
+      roll.departures.length === 0 ? 'no instance has left recently' : 'all departed instances have registered again';
     return [`${present}; ${left}.`];
   }
   const lines = absent.slice(0, SHOWN_MAX).map((departure) => {
@@ -334,7 +333,7 @@ export function describeAbsent(roll: Roll, now: number): string[] {
   });
   const isFull = roll.departures.length >= DEPARTURES_PER_SERVICE_MAX;
   const others = `${isFull ? 'at least ' : ''}${count(absent.length, 'other')}`;
-  const next = `What to do about one: \`rollcall why ${describeInstanceName(absent[0]!)}\`.`;
+  const next = `For details and hints, run \`rollcall why ${describeInstanceName(absent[0]!)}\`.`;
   return [`${present}; ${others} left:`, ...lines, ...describeRest(absent, now), next];
 }
 
@@ -343,7 +342,7 @@ function describeRest(absent: readonly DepartureView[], now: number): string[] {
   if (rest <= 0) return [];
   const first = describeAgo(absent.at(-1)!.time, now);
   return [
-    `${rest} more left, the first ${first}: \`rollcall events\` says what they have in common.`,
+    `${rest} more left, the first ${first}: \`rollcall events\` shows what they have in common.`,
   ];
 }
 
@@ -547,7 +546,7 @@ function describeCrowd(crowd: BulkChangeEvent, now: number): string[] {
   const company = others === 0 ? '' : `, with ${many}${describeSpan(until - time)}`;
   return [
     `It ${VERBS[type]} ${describeAgo(time, now)}${company}: ${describeCommon(crowd)}.`,
-    `What else happened then: \`rollcall events --since ${minutes}m\`.`,
+    `For other events at that time, run \`rollcall events --since ${minutes}m\`.`,
   ];
 }
 
@@ -590,11 +589,10 @@ function describeLostTokens(lost: readonly AuditView[]): string {
     const isRemoved = subject.endsWith(REMOVED);
     const token = isRemoved ? subject.slice(0, -REMOVED.length) : subject;
     const what = isRemoved ? 'was revoked' : 'was replaced or changed';
-    return `${token} ${what} (by ${actor || 'unnamed'}, revision ${revision})`;
+    return `${token} ${what} (by ${actor || 'an unknown actor'}, revision ${revision})`;
   });
   return (
-    `Perhaps it was refused for its token: while it was registered, ${each.join(', ')}. ` +
-    'If its server shows that one, give it a new one.'
+    `Its token may have been rejected: while it was registered, ${each.join(', ')}. ` + 'If its server uses that token, give it a new one.'
   );
 }
 
@@ -654,4 +652,4 @@ function beginOf({ time, sessionTimeoutMs }: Pick<DepartureView, 'time' | 'sessi
 }
 
 const REFUSED_ADVICE =
-  'if that was its server, give it a valid token or certificate: it registers again by itself';
+  'if that client was its server, give it a valid token or certificate; it then re-registers automatically';

@@ -159,22 +159,22 @@ class Play {
     await this.#servers.close();
     await this.#discovery.close();
     const { ok, failed } = this.#caller;
-    this.#screen.close(`${ok} requests answered, ${failed} failed`);
+    this.#screen.close(`${ok} requests succeeded, ${failed} failed`);
   }
 
   async #killAndMeasure(): Promise<void> {
     const { leader } = await this.#client.status({ signal: this.#signal });
     const member = this.#cluster.members.find(({ name }) => name === leader);
-    if (member === undefined) return this.#say('kill', 'leader', 'there is none right now');
+    if (member === undefined) return this.#say('kill', 'leader', 'no leader at the moment');
     const failedBefore = this.#caller.failed;
     const gapMs = await measureWriteGap(this.#client, () => this.#kill(member), this.#signal);
     if (gapMs === undefined) return;
     const failed = this.#caller.failed - failedBefore;
-    const next = (await this.#client.status({ signal: this.#signal })).leader ?? 'nobody';
+    const next = (await this.#client.status({ signal: this.#signal })).leader ?? 'none';
     this.#say(
       'leader',
       next,
-      `writes paused ${Math.round(gapMs)} ms, ${failed} requests of the caller failed`,
+      `writes paused for ${Math.round(gapMs)} ms, ${failed} caller requests failed`,
     );
   }
 
@@ -183,7 +183,7 @@ class Play {
     await discovery.ready({ min: 3, timeoutMs: READY_MS, signal });
     const next = shareOf(PLAN.version, 0);
     await changeSplit(client, await readServed(client, SERVICE), { next });
-    say('version 8 comes, and fails one call in five: nobody gets it yet');
+    say('starting version 8, which fails one call in five; it gets no traffic yet');
     this.#servers.startNew();
     await discovery.ready({ min: 4, timeoutMs: READY_MS, signal });
     await begin(client, SERVICE, PLAN);
@@ -194,7 +194,7 @@ class Play {
   }
 
   #kill(member: LocalMember): void {
-    this.#say('kill', member.name, `the leader, pid ${member.pid}, by kill -9`);
+    this.#say('kill', member.name, `the leader, pid ${member.pid}, with kill -9`);
     member.kill('SIGKILL');
   }
 
@@ -419,7 +419,7 @@ function toldIn(event: Change, stepTime: StepTime, now: number): string {
   const at = stepTime(event.instance.id, step, now);
   // Clamp to zero: the caller can be notified before the server receives its own registration
   // response.
-  return at === undefined ? '' : `  caller told in ${Math.max(0, Math.round(now - at))} ms`;
+  return at === undefined ? '' : `  caller notified in ${Math.max(0, Math.round(now - at))} ms`;
 }
 
 function stepOf(event: Change): Step['step'] | undefined {
@@ -438,7 +438,7 @@ function describe(event: Change): string {
     case 'leave':
       return entry('leave', event, event.reason);
     case 'stale':
-      return eventLine('stale', 'caller', `no word from a leader for ${event.ageMs} ms`);
+      return eventLine('stale', 'caller', `no leader confirmation for ${event.ageMs} ms`);
     case 'live':
       return eventLine('live', 'caller', `rev ${event.revision}`);
   }

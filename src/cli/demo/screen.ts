@@ -63,7 +63,7 @@ export const PROPOSALS: readonly string[] = [
   'npx --no rollcall watch hello',
   'npx --no rollcall register hello --port 8000 -- python3 -m http.server 8000',
 ];
-const HINTS = ['Another terminal, same folder:', ...PROPOSALS.map((line) => `  ${line}`)];
+const HINTS = ['Try in another terminal, in the same directory:', ...PROPOSALS.map((line) => `  ${line}`)];
 const EVENTS_MAX = 8;
 /** Number of screen lines that are neither table rows nor events. */
 const FRAME_LINES = 12;

@@ -178,7 +178,7 @@ export function handlingOf(pid: number, signal: NodeJS.Signals): Handling {
 /** Tests a signal mask in /proc/PID/status: 16 hex digits, whose lowest bit is signal 1. */
 function isInSet(status: string, field: string, number: number): boolean {
   const digits = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1];
-  if (digits === undefined) throw new Error(`no ${field}`);
+  if (digits === undefined) throw new Error(`the process status has no ${field} field`);
   return ((BigInt(`0x${digits}`) >> BigInt(number - 1)) & 1n) === 1n;
 }
 
@@ -223,7 +223,7 @@ export function leaveInitToShell(): void {
   const self = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   becomeShell(SCRIPT, [numbers.join(' '), ...self]);
   note(
-    `rollcall: as process 1, Node.js ${process.versions.node} leaves zombies: use \`docker run --init\`, or Node.js 22.15 or newer`,
+    `rollcall: as PID 1, Node.js ${process.versions.node} does not reap zombie processes: use \`docker run --init\`, or Node.js 22.15 or newer`,
   );
 }
 

@@ -12,7 +12,7 @@ import { EXIT, Exit, FIND_MEMBERS } from '../errors.js';
 /** Maximum number of endpoints to probe. More would not add information. */
 const ENDPOINTS_MAX = 8;
 const OTHER_ADDRESS =
-  'name the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS';
+  'specify the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS';
 
 /** Another program listens at the endpoint, so retrying does not help. */
 export class WrongAddress extends Exit {}
@@ -26,7 +26,7 @@ export async function nobodyAnswers(endpoints: readonly string[]): Promise<Exit 
   const found = await Promise.all(asked.map(findListener));
   const listeners = found.filter((listener) => listener !== undefined);
   if (listeners.length < found.length) return undefined;
-  const where = `no member has answered in time at ${asked.join(', ')}`;
+  const where = `no member responded in time at ${asked.join(', ')}`;
   const lines = listeners.map(({ why }, i) => `  ${asked[i]}: ${why}`);
   const message =
     lines.length === 1 ? `${where}: ${listeners[0]!.why}` : [where, ...lines].join('\n');
@@ -47,8 +47,8 @@ const NO_MESSAGE = Buffer.alloc(5);
 const NOTHING = Buffer.alloc(0);
 /** The kernel still accepts connections for a process that is stopped or stuck. */
 const SILENT =
-  'it accepts connections but does not answer: a member that hangs or is overloaded, or another program';
-const CLIENT_PORT = 'clients connect to another port (8655 unless it was set)';
+  'it accepts connections but does not respond: a hung or overloaded member, or another program';
+const CLIENT_PORT = 'clients use a different port (8655 by default)';
 
 /**
  * Finds out what listens at an endpoint, using only harmless probes: a TCP connection, an HTTP GET,
@@ -66,7 +66,7 @@ export async function findListener(endpoint: string) {
 }
 
 const PROBLEMS: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'nothing listens there',
+  ECONNREFUSED: 'connection refused',
   ENOTFOUND: 'unknown host name',
   EAI_AGAIN: 'host name lookup failed',
   EHOSTUNREACH: 'no route to host',
@@ -85,7 +85,7 @@ export function connectionProblem(place: HostPort): Promise<string | undefined> 
       resolve(problem);
     };
     const silent =
-      'no connection in time: the machine is down or too busy, or a firewall drops the packets';
+      'connection timed out: the machine is down or overloaded, or a firewall drops the packets';
     socket.setTimeout(CONNECT_MS_MAX, () => settle(silent));
     socket.once('connect', () => settle(undefined));
     socket.once('error', ({ code = '', message }: NodeJS.ErrnoException) =>
@@ -97,16 +97,16 @@ export function connectionProblem(place: HostPort): Promise<string | undefined> 
 async function whichOther(place: HostPort, answer: Buffer): Promise<string> {
   if (answer.subarray(0, 5).toString('latin1') === 'HTTP/') {
     return answer.includes('rollcall_')
-      ? `this is a member's port for metrics and health: ${CLIENT_PORT}`
+      ? `this is a member's HTTP port for metrics and health checks: ${CLIENT_PORT}`
       : 'an HTTP server listens there, not a member';
   }
   if ((await answerTo(place, 'ruok')).toString('latin1') === 'imok') {
-    return `this is a port for ZooKeeper's clients: ${CLIENT_PORT}`;
+    return `this is a ZooKeeper client port: ${CLIENT_PORT}`;
   }
   if (await speaksTls(place))
-    return 'the server there expects TLS: name the file of its CA with --ca';
+    return 'the server there expects TLS: specify its CA certificate with --ca';
   if (answer === NOTHING) return SILENT;
-  return 'something else listens there, not a member';
+  return 'another program listens there, not a member';
 }
 
 /**
@@ -131,7 +131,7 @@ function whichHttp2(endpoint: string): Promise<string | undefined> {
       const { ':status': status = 200, 'grpc-status': code } = headers;
       if (status !== 200) settle('an HTTP server listens there, not a member');
       else if (code === UNIMPLEMENTED) {
-        settle(`this looks like the port that members use among themselves: ${CLIENT_PORT}`);
+        settle(`this looks like a member's peer port: ${CLIENT_PORT}`);
       } else if (code !== undefined) settle(undefined);
     };
     session.once('error', () => settle(undefined));

@@ -42,8 +42,8 @@ function unknownService(service: string, names: readonly string[] | undefined): 
   const empty = isNone ? ': no service is registered' : '';
   const hint = isNone
     ? `register one with \`rollcall register ${service} -- COMMAND\``
-    : 'list them with `rollcall services`; a new one is there once its first server has registered';
-  return new Failure(`no service '${service}'${empty}${near}`, hint);
+    : 'list services with `rollcall services`; a service appears once its first server has registered';
+  return new Failure(`service '${service}' not found${empty}${near}`, hint);
 }
 
 /**
@@ -61,9 +61,9 @@ export async function noSuchInstance(
   const list = await client.instances(service).catch(() => undefined);
   const ids = new Set([...(list?.instances ?? []).map((instance) => instance.id), ...known]);
   const near = nearNames(id, ids).map((name) => `${service}/${name}`);
-  const message = `no instance ${service}/${id}${describeNear(near)}`;
-  const left = known.length === 0 ? '' : `, and who left with \`rollcall why ${service}\``;
-  const hint = `list them with \`rollcall instances ${service}\`${left}`;
+  const message = `instance ${service}/${id} not found${describeNear(near)}`;
+  const left = known.length === 0 ? '' : `, and departed ones with \`rollcall why ${service}\``;
+  const hint = `list instances with \`rollcall instances ${service}\`${left}`;
   return new Failure(message, hint);
 }
 
@@ -74,7 +74,7 @@ export async function noSuchInstance(
 export async function hintService(client: Client, service: string): Promise<void> {
   const names = await serviceNames(client);
   if (names === undefined || names.includes(service)) return;
-  note(printable(`no service '${service}'${describeNear(nearNames(service, names))}`));
+  note(printable(`service '${service}' not found${describeNear(nearNames(service, names))}`));
 }
 
 /**
@@ -92,10 +92,10 @@ export async function onPath<T>(client: Client, path: string, use: () => Promise
 export async function noSuchPath(client: Client, path: string): Promise<Exit> {
   const { folder, missing } = await lowestThere(client, path);
   const near = nearNames(missing, await childNames(client, folder));
-  const where = childPath(folder, missing) === path ? '' : `: ${folder} has no '${missing}'`;
+  const where = childPath(folder, missing) === path ? '' : `: ${folder} has no child '${missing}'`;
   const paths = near.map((name) => childPath(folder, name));
-  const message = `no node ${path}${where}${describeNear(paths)}`;
-  return new Failure(message, `see what is there with \`rollcall tree ls ${folder}\``);
+  const message = `node ${path} not found${where}${describeNear(paths)}`;
+  return new Failure(message, `list the existing nodes with \`rollcall tree ls ${folder}\``);
 }
 
 async function lowestThere(client: Client, path: string) {
@@ -144,7 +144,7 @@ export async function noSuchNamespace(
   const found = await client.admin.namespaces().catch(() => undefined);
   const names = found?.map(({ name }) => name);
   if (names === undefined || names.includes(wanted)) return undefined;
-  const message = `there is no namespace "${wanted}"${describeNear(nearNames(wanted, names))}`;
-  const hint = 'see `rollcall namespace list`, or make it with `rollcall namespace create`';
+  const message = `namespace "${wanted}" not found${describeNear(nearNames(wanted, names))}`;
+  const hint = 'see `rollcall namespace list`, or create it with `rollcall namespace create`';
   return new Failure(message, hint);
 }

@@ -9,7 +9,7 @@ import { onPath } from '../hints/not-found.js';
 import { note, writeBytes } from '../output.js';
 import { isMasked, lineOf, MASKED, type MovedNode, Tally } from './ndjson.js';
 
-const FORBIDDEN = 'its access list lets only others read it';
+const FORBIDDEN = 'permission denied by its ACL';
 
 export async function runExport(client: Client, top: string): Promise<void> {
   const tally = new Tally();
@@ -25,7 +25,7 @@ export async function runExport(client: Client, top: string): Promise<void> {
     after = next;
   } while (after !== undefined);
   const ephemerals = tally.ephemerals > 0 ? `, ${tally.ephemerals} ephemeral not exported` : '';
-  const leftOut = tally.leftOut > 0 ? `, ${tally.leftOut} left out` : '';
+  const leftOut = tally.leftOut > 0 ? `, ${tally.leftOut} skipped` : '';
   note(`exported ${written} nodes${ephemerals}${leftOut}`);
   if (tally.leftOut > 0) throw new Exit(EXIT.failure);
 }

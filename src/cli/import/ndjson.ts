@@ -68,17 +68,17 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new Error('not JSON');
+    throw new Error('invalid JSON');
   }
 }
 
 function describeIssue(issue: v.InferIssue<typeof Line>): string {
   const name = v.getDotPath(issue);
-  if (name === null) return 'not an object with the path of a node';
+  if (name === null) return 'expected a JSON object with a node path';
   if (issue.type === 'strict_object' && issue.expected === 'never')
-    return `"${name}" is no field of a node`;
+    return `unknown node field "${name}"`;
   if (issue.received === 'undefined') return `${name} is missing`;
-  return `${name} must be ${issue.expected ?? 'a whole number from 0'}, got ${issue.received}`;
+  return `${name} must be ${issue.expected ?? 'a non-negative integer'}, got ${issue.received}`;
 }
 
 export interface NumberedNode {
@@ -95,7 +95,7 @@ export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   let line = 0;
   const wrong = (problem: string): UsageError =>
-    new UsageError(`${name}, line ${line}: ${problem}`, 'correct that line, then run it again');
+    new UsageError(`${name}, line ${line}: ${problem}`, 'fix that line and run the import again');
   for await (const bytes of splitLines(file === '-' ? process.stdin : createReadStream(file))) {
     line++;
     if (bytes === undefined) throw wrong(`longer than ${LINE_BYTES_MAX} bytes`);
@@ -154,7 +154,7 @@ export interface MovedNode {
 /** Returns the reason why a Rollcall tree cannot store the node, or undefined if it is valid. */
 export function nodeProblem(node: MovedNode): string | undefined {
   const { path, data, acl, version, createCount, kind, ttlMs } = node;
-  if ((kind === 'ttl') !== ttlMs > 0) return 'ttlMs belongs to nodes of kind ttl, above 0';
+  if ((kind === 'ttl') !== ttlMs > 0) return 'ttlMs must be above 0 for nodes of kind ttl, and omitted for other kinds';
   if (createCount > RAISED_COUNT_MAX) return `createCount is above ${RAISED_COUNT_MAX}`;
   return (
     pathProblem(path) ??
@@ -184,7 +184,7 @@ export function isMasked(acl: readonly AclEntry[]): boolean {
   return acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
 }
 
-export const MASKED = 'only those who may change its access list can read it';
+export const MASKED = 'reading its full ACL requires the admin permission';
 
 /**
  * Moves a path from under `from` to under `to`. Returns undefined if the path is not within `from`.
@@ -215,13 +215,13 @@ export class Tally {
 
   settled(path: string, fate: Fate): void {
     this.fates[fate]++;
-    if (fate === 'differing') this.#name(`${path}: differs from what is there, which stays`);
+    if (fate === 'differing') this.#name(`${path}: differs from the existing node, which was kept`);
   }
 
   /** Records a node that is skipped together with its subtree. */
   leaveOut(path: string, why: string): void {
     this.leftOut++;
-    this.#name(`${path}: left out: ${why}`);
+    this.#name(`${path}: skipped: ${why}`);
   }
 
   get changed(): number {
@@ -233,10 +233,10 @@ export class Tally {
     const parts = [
       `${count(created, 'node')} created`,
       ...(replaced > 0 ? [`${replaced} replaced`] : []),
-      ...(there > 0 ? [`${there} there already`] : []),
-      ...(differing > 0 ? [`${differing} differ and stay (--overwrite replaces them)`] : []),
+      ...(there > 0 ? [`${there} already present`] : []),
+      ...(differing > 0 ? [`${differing} differ and were kept (--overwrite replaces them)`] : []),
       ...(this.ephemerals > 0 ? [`${this.ephemerals} ephemeral, not copied`] : []),
-      ...(this.leftOut > 0 ? [`${this.leftOut} left out`] : []),
+      ...(this.leftOut > 0 ? [`${this.leftOut} skipped`] : []),
     ];
     return parts.join(', ');
   }

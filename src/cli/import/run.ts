@@ -57,7 +57,7 @@ export async function runImport(
     await writer.end();
   } catch (error) {
     if (tally.changed > 0)
-      note(`before this failed: ${tally.describe()}; another run goes on there`);
+      note(`before the failure: ${tally.describe()}; run the import again to continue`);
     throw error;
   } finally {
     clearInterval(timer);
@@ -91,7 +91,7 @@ async function* moved(nodes: AsyncIterable<NumberedNode>, top: string, to: strin
     if (problem !== undefined)
       throw new UsageError(
         `line ${line}: ${problem}`,
-        'with --to, the first line must name the top',
+        'with --to, the first line must be the root of all imported nodes',
       );
     yield next;
   }
@@ -418,7 +418,7 @@ function isSameData({ data, isNull }: TreeNode, wanted: Uint8Array | null): bool
 const PAGE_NODES = 128;
 /** ZooKeeper's internal subtree, which exists on every ZooKeeper server and is not imported. */
 const OWN_PATH = '/zookeeper';
-const FORBIDDEN = 'ZooKeeper lets only others read it: name one of them, zk://USER:PASSWORD@…';
+const FORBIDDEN = 'permission denied by ZooKeeper: pass credentials that can read it, as zk://USER:PASSWORD@…';
 
 interface FoundThere {
   readonly node: MovedNode;
@@ -426,8 +426,8 @@ interface FoundThere {
 }
 
 export /**
- * Reads a tree from a live ZooKeeper, parents first, a page of siblings at a time. It is not one moment: what changes meanwhile comes as it
- * is when its turn comes. Ephemeral nodes belong to sessions there, and are only counted.
+ * Reads a tree from a live ZooKeeper, parents first, one page of siblings at a time. The result is not a consistent snapshot: each node is read
+ * when the traversal reaches it. Ephemeral nodes belong to ZooKeeper sessions, so they are counted but not copied.
  */
 class ZooKeeperTree {
   readonly #connection: Connection;
@@ -442,7 +442,7 @@ class ZooKeeperTree {
     await this.#unlessGone(this.#connection.ask(SYNC, (writer) => writer.text(top)));
     const isThere = await this.#unlessGone(this.#ask(GET_DATA, top));
     if (isThere === undefined) {
-      const hint = 'check the path behind the address';
+      const hint = 'check the path at the end of the zk:// URL';
       throw new Failure(`ZooKeeper has no node ${top}`, hint);
     }
     yield* this.#readAll([top]);

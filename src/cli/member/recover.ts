@@ -68,11 +68,11 @@ function folderFailure(error: unknown, out: string): unknown {
 
 function columns(now: number): readonly Column<Row>[] {
   return [
-    { title: 'FOLDER', value: ({ folder }) => folder },
+    { title: 'DIRECTORY', value: ({ folder }) => folder },
     { title: 'MEMBER', value: ({ holding }) => holding?.name ?? '' },
     { title: 'TERM', value: ({ holding }) => `${holding?.last.term ?? ''}`, align: 'right' },
     { title: 'LAST ENTRY', value: ({ holding }) => `${holding?.last.index ?? ''}`, align: 'right' },
-    { title: 'OF', value: ({ holding }) => (holding?.time ? describeTime(holding.time, now) : '') },
+    { title: 'TIME', value: ({ holding }) => (holding?.time ? describeTime(holding.time, now) : '') },
     { title: '', value: ({ remark }) => remark, isText: true },
   ];
 }
@@ -80,7 +80,7 @@ function columns(now: number): readonly Column<Row>[] {
 function rowsOf({ holdings, unreadable, taken }: Recovery): Row[] {
   const known = holdings.map((holding): Row => {
     const problem = unreadable.find(({ folder }) => folder === holding.folder)?.problem;
-    const remark = problem ?? holding.damage ?? (holding === taken ? 'goes furthest' : '');
+    const remark = problem ?? holding.damage ?? (holding === taken ? 'most up to date' : '');
     return { folder: holding.folder, holding, remark };
   });
   const others = unreadable.filter(({ folder }) => known.every((row) => row.folder !== folder));
@@ -98,14 +98,13 @@ export function describeRecovery(recovery: Recovery, { out, isDryRun, now }: Tel
   const { name, configuration, memberId } = taken;
   const lines = answering.map(
     (member) =>
-      `${member.name} answers at ${member.peerAddress}: stop it and name its folder too, it may hold more`,
+      `${member.name} is still running at ${member.peerAddress}: stop it and pass its data directory too, because it may have newer data`,
   );
   lines.push(...describeLosses(recovery, now));
   if (isDryRun)
     return [
       ...lines,
-      `nothing is changed yet: with --accept-data-loss, ${name} becomes the only member of generation ` +
-        `${history.generation} of the cluster, in ${out}`,
+      `nothing has been changed: with --accept-data-loss, ${name} becomes the only member of generation ` + `${history.generation} of the cluster, in ${out}`,
     ];
   const address = configuration.voters.find(({ id }) => id === memberId)?.peerAddress;
   return [
@@ -121,7 +120,7 @@ export function describeRecovery(recovery: Recovery, { out, isDryRun, now }: Tel
 function describeBefore(before: string | undefined): string[] {
   return before === undefined
     ? []
-    : [`what was there before is in ${before}: delete it once all is well`];
+    : [`the previous data was moved to ${before}: delete it once the cluster is healthy`];
 }
 
 /**
@@ -134,14 +133,14 @@ function describeLosses({ holdings, taken }: Recovery, now: number): string[] {
   const missing = voters.filter(({ id }) => !sound.some(({ memberId }) => memberId === id));
   const lines: string[] = [];
   if (missing.length < quorumSize(voters.length)) {
-    lines.push('nothing that was acknowledged is missing: every majority has one of these folders');
+    lines.push('no acknowledged write is lost: every majority includes one of these directories');
     lines.push(
-      'their members can go on as they are, if you start them: then there is nothing to recover',
+      'recovery is not needed if you can start these members as they are',
     );
   } else {
     const names = missing.map(({ name }) => name).join(' and ');
     lines.push(
-      `may be missing: changes after ${describeTime(taken.time, now)} that ${names} acknowledged without ${taken.name}`,
+      `possibly lost: writes after ${describeTime(taken.time, now)} that ${names} acknowledged without ${taken.name}`,
     );
   }
   const open = taken.last.index - taken.commitIndex;
@@ -164,7 +163,7 @@ export interface RestoreFlags {
 export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
   const { to, name, replace: replaces, actor } = flags;
   const wrong = name === undefined ? undefined : memberNameProblem(name);
-  if (wrong !== undefined) throw new UsageError(wrong, 'it is the one in `serve --name`');
+  if (wrong !== undefined) throw new UsageError(wrong, 'use the name that the member gets in `serve --name`');
   const [source, out] = [file === STANDARD ? file : resolve(file), resolve(to)];
   const clock = { wallMs: () => Date.now() };
   const terms = {
@@ -190,9 +189,9 @@ function describeRestored(restored: Restored, out: string, isReplacing: boolean)
     `done: ${taken} is in ${out}, with ${self.name} as its only member`,
     ...describeBefore(before),
     isReplacing
-      ? `it takes the place of ${cluster}: members of before end for good when they hear of it`
-      : 'it is a cluster of its own: members of the one that was saved do not hear of it',
-    'servers that were registered stay on the roll for a minute from its start, and claim their places when they come back',
+      ? `it replaces ${cluster}: members of the old cluster stop permanently when they learn about it`
+      : 'it is a separate cluster: members of the original cluster are not affected',
+    'instances from the backup stay registered for one minute after startup, and reclaim their registrations when they reconnect',
     `start ${self.name} as before, with --data-dir ${out}; then the others, each on an empty folder, with ` +
       `--join ${self.peerAddress}`,
   ];

@@ -72,7 +72,7 @@ async function start(
   } catch (error) {
     // The member was asked to stop while it was still waiting for the other initial members.
     if (stop.aborted) {
-      logger.info({ cause: stop.reason }, 'stopping: it has not served yet');
+      logger.info({ cause: stop.reason }, 'stopping before startup completed');
       process.exit(EXIT.ok);
     }
     throw startFailure(error, options);
@@ -119,7 +119,7 @@ const rankOf = ({ isLast }: Door): number => (isLast ? 1 : 0);
 function roomForClients({ maxConnections: wanted }: MemberOptions, logger: MemberLogger): number {
   const connections = connectionsWithin(wanted);
   if (connections >= ROOM_SHARE_MIN * wanted) return connections;
-  const text = 'this process may not open enough files for as many connections: raise its limit';
+  const text = 'the open file limit is too low for the configured number of connections: raise the limit';
   logger.info({ wanted, connections }, text);
   return connections;
 }
@@ -142,7 +142,7 @@ async function serveUntilStopped(
   }
   const known = startFailure(failure, options);
   if (!(known instanceof Exit)) {
-    logger.error({ event: 'member.failed', err: failure }, 'the member has failed and stops');
+    logger.error({ event: 'member.failed', err: failure }, 'the member failed and is stopping');
     process.exit(EXIT.failure);
   }
   printFailure(known.message, known.hint);
@@ -185,7 +185,7 @@ function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
     if (isAgain()) {
       logger.warn(
         { event: 'member.forced_exit', cause: signal },
-        'asked again to stop: ends at once',
+        'received a second stop signal: exiting immediately',
       );
       process.exit(EXIT.failure);
     }
@@ -193,7 +193,7 @@ function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
   });
   if (!withParent) return controller.signal;
   for (const event of ['end', 'close', 'error']) {
-    process.stdin.once(event, () => controller.abort('the parent is gone'));
+    process.stdin.once(event, () => controller.abort('the parent process exited'));
   }
   process.stdin.resume();
   // Unreference stdin so that watching the parent does not keep a member alive after it failed to
@@ -209,7 +209,7 @@ function remindOfExposure(options: MemberOptions, logger: MemberLogger): void {
   const remind = () =>
     logger.warn(
       { event: 'listener.insecure', open },
-      'anyone who reaches these ports of a member controls it',
+      'these ports are unprotected: anyone who can reach them has full control of the member',
     );
   remind();
   setInterval(remind, EXPOSURE_REMINDER_MS).unref();

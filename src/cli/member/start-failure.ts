@@ -37,23 +37,22 @@ export function startFailure(error: unknown, places: Places): unknown {
     case 'EPERM':
     case 'ENOENT':
     case 'ENOTDIR':
-      return failure(message, `may this user write to ${places.dataDir}?`);
+      return failure(message, `check that this user has write permission for ${places.dataDir}`);
     case 'NEWER_VERSION':
       return failure(
         message,
-        `start a newer build on ${places.dataDir}: nothing there was changed`,
+        `run a newer version of Rollcall on ${places.dataDir}; the directory was not modified`,
       );
     case 'INVALID_ARGUMENT':
       return new Exit(
         EXIT.usage,
         message,
-        'correct its settings: `rollcall config check` takes the same, and says where each comes from',
+        'fix the settings: `rollcall config check` takes the same flags and shows the source of each setting',
       );
     case 'REMOVED':
       return barred(
         message,
-        `if it is to come back: empty ${places.dataDir}, start it with --join, and add its name with ` +
-          '`rollcall members add` where an operator removed it',
+        `to rejoin the cluster: empty ${places.dataDir} and start the member with --join; if an operator removed it, ` + 'first add its name with `rollcall members add`',
       );
     case 'WRONG_MEMBER':
     case 'WRONG_CLUSTER':
@@ -99,18 +98,18 @@ function listenFailure(text: string, places: Places): Exit {
   const { name, listen: address } = found ?? { name: 'client', listen: 'the address' };
   const flag = `--${name}-port`;
   if (text.includes('EADDRINUSE')) {
-    const hint = `end the process that listens there, or choose another port with ${flag}`;
+    const hint = `stop the process that listens on it, or choose another port with ${flag}`;
     return failure(`${address} is in use`, hint);
   }
   if (text.includes('EACCES')) {
     return failure(
-      `this user may not listen on ${address}`,
+      `cannot listen on ${address}: permission denied`,
       `choose a port above 1023 with ${flag}`,
     );
   }
   return failure(
     `cannot listen on ${address}: ${LISTENING.exec(text)![0]}`,
-    'name an address of this machine with --listen',
+    'pass an address of this machine with --listen',
   );
 }
 
@@ -131,7 +130,7 @@ async function makingFailure(folder: string): Promise<Exit | undefined> {
   } catch (error) {
     const { errno, code = '', message } = error as NodeJS.ErrnoException;
     const [, reason] = getSystemErrorMap().get(errno ?? 0) ?? ['', message];
-    return because(code, `${folder} cannot be made: ${reason}`);
+    return because(code, `cannot create ${folder}: ${reason}`);
   }
 }
 
@@ -144,13 +143,13 @@ function failureAt(path: string): Exit | undefined {
   for (let at = path; ; at = dirname(at)) {
     const isFolder = folderAt(at);
     if (isFolder === undefined && at !== dirname(at)) continue;
-    if (isFolder !== true) return because('ENOTDIR', `${at} is not a folder`);
+    if (isFolder !== true) return because('ENOTDIR', `${at} is not a directory`);
     const code = writingProblem(at);
     if (code === undefined) return undefined;
     const isDisk = code === 'EROFS';
     return because(
       code,
-      `${at} ${isDisk ? 'is on a read-only disk' : 'cannot be written to by this user'}`,
+      `${at} ${isDisk ? 'is on a read-only file system' : 'is not writable by this user'}`,
     );
   }
 }

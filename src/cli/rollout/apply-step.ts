@@ -78,8 +78,8 @@ async function readBaseline(client: Client, served: Served, version: string): Pr
 
 function checkSame(service: string, { split }: Rollout, version: string): void {
   if (nameOf(split) === version) return;
-  const message = `${service} has a rollout of ${nameOf(split)} under way, at ${split.weight} %`;
-  const hint = `wait for its end, or take it back with \`rollcall rollout undo ${service}\``;
+  const message = `${service} already has a rollout of ${nameOf(split)} in progress, at ${split.weight} %`;
+  const hint = `wait for it to finish, or roll it back with \`rollcall rollout undo ${service}\``;
   throw new Failure(message, hint);
 }
 
@@ -93,8 +93,8 @@ function firstOf(served: Served, before: Split | undefined, { version, steps }: 
   checkOthers(served, split);
   if (before?.seed !== split.seed || before.weight === 0) return { ...split, seed: newSeed() };
   if (before.weight <= split.weight) return split;
-  const message = `${before.weight} % of the users have ${version} already`;
-  throw new Failure(message, `begin with a step of ${before.weight} or more`);
+  const message = `${before.weight} % of the users are already on ${version}`;
+  throw new Failure(message, `start with a step of at least ${before.weight}`);
 }
 
 /**
@@ -104,10 +104,10 @@ function firstOf(served: Served, before: Split | undefined, { version, steps }: 
  */
 function checkOthers({ service, instances }: Served, split: Split): void {
   if (instances.some((each) => isHealthy(each) && !isOfNew(each, split))) return;
-  const message = `all users of ${service} have ${nameOf(split)} already: no server of another version is UP`;
+  const message = `all users of ${service} are already on ${nameOf(split)}: no instance of another version is UP`;
   throw new Failure(
     message,
-    'a rollout is for the next version, while servers of the old one still run',
+    'start a rollout of the next version while instances of the old version are still running',
   );
 }
 
@@ -135,7 +135,7 @@ export function known(service: string, settings: Settings): Rollout {
   if (rollout !== undefined) return rollout;
   throw new Failure(
     `${service} has no rollout`,
-    `\`rollcall split ${service}\` shows whether two versions run side by side`,
+    `run \`rollcall split ${service}\` to see whether traffic is split between two versions`,
   );
 }
 
@@ -144,10 +144,10 @@ export const to =
   (rollout) => {
     if (!isOver(rollout)) return { ...rollout, state };
     const { split } = rollout;
-    const end = rollout.state === 'done' ? 'all its steps are done' : 'it was taken back';
+    const end = rollout.state === 'done' ? 'all its steps are done' : 'it was rolled back';
     throw new Failure(
-      `the rollout of ${nameOf(split)} is over: ${end}`,
-      '`rollcall rollout start` begins another',
+      `the rollout of ${nameOf(split)} has ended: ${end}`,
+      'start a new one with `rollcall rollout start`',
     );
   };
 

@@ -32,7 +32,7 @@ export const columnsOf = (all: readonly MemberView[]): readonly Column<MemberVie
  * partitioned.
  */
 export const FROM_HERE: Column<MemberView> = {
-  title: 'FROM HERE',
+  title: 'REACHABLE',
   value: ({ fromHere }) => fromHere,
 };
 

@@ -42,7 +42,7 @@ async function follow(client: api.Client, intervalMs: number): Promise<void> {
     for (let before: TopFacts | undefined; !signal.aborted; ) {
       const facts = await look(client, before).catch((error: Error) => error);
       if (signal.aborted) return;
-      if (facts instanceof Error) screen.draw([facts.message, '', 'asking again; q ends']);
+      if (facts instanceof Error) screen.draw([facts.message, '', 'retrying; press q to quit']);
       else {
         screen.draw(pictureOf(facts, before, stdout.rows || undefined));
         before = facts;
@@ -89,7 +89,7 @@ export function pictureOf(
   ];
 }
 
-const UNKNOWN = 'not known now';
+const UNKNOWN = 'unknown';
 
 function describeCallers(callers: TopFacts['callers']): string {
   if (callers === undefined) return UNKNOWN;
@@ -104,7 +104,7 @@ function describeAll(unhealthy: TopFacts['unhealthy']): string {
 function headline({ standing, members }: TopFacts): string {
   const failures = describeFailures(standing, members);
   if (!standing.hasQuorum) return `no quorum; ${failures}`;
-  return `${standing.leader} leads, term ${standing.term}; ${failures}`;
+  return `leader ${standing.leader}, term ${standing.term}; ${failures}`;
 }
 
 function workColumns(before: TopFacts | undefined): readonly Column<MemberView>[] {

@@ -28,7 +28,7 @@ export async function readPayload(argument: string | undefined): Promise<Uint8Ar
     if (code === undefined) throw error;
     throw new UsageError(
       message,
-      'name a file after @; pass text that begins with @ on standard input, with -',
+      'put a file name after @; to store text that starts with @, pass - and send it on standard input',
     );
   }
 }
@@ -40,8 +40,8 @@ async function readAll(stream: AsyncIterable<Buffer>, name: string): Promise<Uin
     bytes += part.length;
     if (bytes > NODE_DATA_BYTES_MAX)
       throw new UsageError(
-        `${name} is larger than a node may be: 1 MiB`,
-        'store the data elsewhere, and its location here',
+        `${name} exceeds the maximum node size of 1 MiB`,
+        'store the data elsewhere, and put only its location in the node',
       );
     parts.push(part);
   }

@@ -139,7 +139,7 @@ async function postAll(
     const undelivered = await postNotice(url, notice, { signal });
     if (undelivered !== undefined) {
       const { reason, tries } = undelivered;
-      const after = `after ${tries} ${tries === 1 ? 'try' : 'tries'}: ${reason}`;
+      const after = `after ${tries} ${tries === 1 ? 'attempt' : 'attempts'}: ${reason}`;
       note(`rollcall: ${describeNotice(notice)}: not delivered to the webhook ${after}`);
     }
     if (signal.aborted) return;
@@ -305,7 +305,7 @@ async function post(url: string, notice: Notice, timeoutMs: number) {
     });
     await response.body?.cancel();
     if (response.ok) return undefined;
-    return { reason: `answered with status ${response.status}`, isFinal: response.status < 500 };
+    return { reason: `HTTP status ${response.status}`, isFinal: response.status < 500 };
   } catch (error) {
     return { reason: describeProblem(error, timeoutMs), isFinal: false };
   }
@@ -334,7 +334,7 @@ function headersOf({
 
 function describeProblem(error: unknown, timeoutMs: number): string {
   if (error instanceof Error && error.name === 'TimeoutError')
-    return `no answer in ${timeoutMs} ms`;
+    return `timed out after ${timeoutMs} ms`;
   const cause = (error as { readonly cause?: NodeJS.ErrnoException }).cause;
   return cause?.code ?? String(error);
 }
@@ -429,7 +429,7 @@ async function confirmed(
       if (!isRollcallError(error) || !error.retryable) throw error;
       if (isFirst)
         note(
-          `rollcall: ${service}: the list looks empty, and the cluster has not confirmed it: ${error.message}`,
+          `rollcall: ${service}: the instance list appears empty, but the cluster has not confirmed it: ${error.message}`,
         );
     }
     await sleep(CONFIRM_RETRY_MS, undefined, { signal }).catch(() => {});
@@ -598,6 +598,6 @@ function started(
 /** Describes a failed hook command, for example "./reload.sh exited with code 3". */
 export function describeFailedHook(command: HookCommand, code: number, timeoutMs: number): string {
   const line = typeof command === 'string' ? command : command.join(' ');
-  const late = `: it took longer than --exec-timeout, ${describeDuration(timeoutMs)}`;
-  return `${line} ended with ${code}${code === EXIT.timeout ? late : ''}`;
+  const late = `: timed out (--exec-timeout is ${describeDuration(timeoutMs)})`;
+  return `${line} exited with code ${code}${code === EXIT.timeout ? late : ''}`;
 }

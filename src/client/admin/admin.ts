@@ -432,7 +432,7 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
       return set({ kind: 'issuer', name, ...terms }, options);
     },
     async createToken(name, terms, options = {}) {
-      checkObject('terms', terms);
+      checkObject('token options', terms);
       checkOptions('token', terms);
       const { ttlMs, overlapMs } = terms;
       const roles = tokenRoles(terms);

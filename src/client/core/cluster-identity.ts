@@ -26,10 +26,10 @@ interface Word {
   readonly history: History;
 }
 
-const REPLACED = 'another cluster answers now: reading and registering everything again';
-const RECOVERED = 'the cluster was restored after a loss: reading and registering everything again';
+const REPLACED = 'the cluster was replaced by a different one; reloading all data and re-registering';
+const RECOVERED = 'the cluster was restored by disaster recovery; reloading all data and re-registering';
 const STRANGER =
-  'an endpoint belongs to another cluster, or to an older state of this one: it is not used';
+  'ignoring an endpoint that belongs to a different cluster or an older cluster epoch';
 
 export class OwnCluster implements Seen {
   revision = 0;
@@ -233,7 +233,7 @@ export class FirstContact {
 }
 
 function torn(words: ReadonlyMap<string, History | undefined>): RollcallError {
-  const each = [...words].map(([endpoint, word]) => `${endpoint} to ${word?.lineage}`);
-  const text = `the endpoints belong to different clusters: ${each.join(', ')}; use endpoints of only one`;
+  const each = [...words].map(([endpoint, word]) => `${endpoint} in cluster ${word?.lineage}`);
+  const text = `the endpoints belong to different clusters: ${each.join(', ')}; use endpoints of a single cluster`;
   return new RollcallError('WRONG_CLUSTER', text);
 }

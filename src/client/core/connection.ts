@@ -134,7 +134,7 @@ export class Connection {
    */
   hasEnded(): boolean {
     const isLost = this.end === undefined && this.keeper.tick(this.#time.nowMs());
-    if (isLost) this.#loseSession(sessionEnded('the cluster did not answer for too long'));
+    if (isLost) this.#loseSession(sessionEnded('the cluster did not respond within the session timeout'));
     return this.end !== undefined;
   }
 
@@ -202,9 +202,9 @@ export class Connection {
     if (this.#state !== 'open') return this.end ?? closed();
     const problem = timeoutProblem(timeoutMs);
     if (problem !== undefined) return new RollcallError('INVALID_ARGUMENT', problem);
-    if (!isSignal(signal)) return new RollcallError('INVALID_ARGUMENT', 'signal: an AbortSignal');
+    if (!isSignal(signal)) return new RollcallError('INVALID_ARGUMENT', 'signal must be an AbortSignal');
     if (signal?.aborted === true) return aborted(signal);
-    if (this.#outbox.isFull) return new RollcallError('OVERLOADED', 'too many calls are waiting');
+    if (this.#outbox.isFull) return new RollcallError('OVERLOADED', 'too many pending calls');
     return undefined;
   }
 
@@ -403,7 +403,7 @@ export class Connection {
     // Report this as an ordinary session loss, so that everything that depends on the session is
     // recreated.
     if (this.keeper.id === undefined) this.#restart(0);
-    else this.#loseSession(sessionEnded('another cluster answers now, or this one was restored'));
+    else this.#loseSession(sessionEnded('the cluster was replaced or restored'));
   }
 
   /**
@@ -434,7 +434,7 @@ export class Connection {
       this.#loseSession(sessionEnded(cause));
     } else if (this.keeper.id === undefined || this.keeper.moved(this.#time.nowMs())) {
       this.#restart(this.#backoffMs(2));
-    } else this.#loseSession(new RollcallError('MOVED', 'another process uses this session'));
+    } else this.#loseSession(new RollcallError('MOVED', 'the session was attached by another process'));
   }
 
   #loseSession(error: RollcallError, waitMs = 0): void {

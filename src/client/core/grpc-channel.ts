@@ -173,7 +173,7 @@ class GrpcChannel implements Channel {
   async #failure(): Promise<RollcallError> {
     const { endpoint } = this;
     if (this.isConnected) {
-      const text = `${endpoint}: the connection was lost`;
+      const text = `${endpoint}: connection lost`;
       return withoutStacks(() => new RollcallError('UNAVAILABLE', text, { endpoint }));
     }
     // grpc-js reports the cause of a connection failure only to calls, so send one. It fails
@@ -299,7 +299,7 @@ export function streamFailure(error: ServiceError, endpoint: string): RollcallEr
   if (failure.code === 'UNAVAILABLE' && error.code === statusCode.UNIMPLEMENTED) {
     // Every member implements the session stream, so this endpoint is not a member. The request is
     // not at fault, and another endpoint may work.
-    const why = 'no member serves clients there: is it the port for clients (8655)?';
+    const why = 'the server does not implement the Rollcall client API; check that this is the client port (8655)';
     return new RollcallError('UNAVAILABLE', `${endpoint}: ${why}`, { endpoint, cause: error });
   }
   if (failure.code !== 'UNAVAILABLE' || !GARBLED.has(error.code)) return failure;
@@ -310,17 +310,17 @@ export function streamFailure(error: ServiceError, endpoint: string): RollcallEr
 function plainDetails(details: string): string {
   if (/^(No connection established|Name resolution failed)/.test(details))
     return whyUnreachable(details);
-  return details === 'Connection dropped' ? 'the connection was lost' : details;
+  return details === 'Connection dropped' ? 'connection lost' : details;
 }
 
 /** Maps fragments of grpc-js connection errors to user-facing explanations. */
 const STRANGERS: readonly (readonly [string, string])[] = [
-  ['ECONNREFUSED', 'the connection was refused'],
+  ['ECONNREFUSED', 'connection refused'],
   ['Name resolution failed', 'host name lookup failed'],
-  ['Protocol error', 'the server there does not speak gRPC: is it the port for clients (8655)?'],
+  ['Protocol error', 'the server does not support gRPC; check that this is the client port (8655)'],
   [
     'Failed to connect',
-    'the server there closed the connection: does it expect TLS, or another protocol?',
+    'the server closed the connection; check whether it expects TLS or another protocol',
   ],
 ];
 
@@ -332,7 +332,7 @@ function whyUnreachable(details: string): string {
   const [, last] =
     /Last error: (?:Error: )?(.*?)\.? ?(?:Resolution note: .*)?$/s.exec(details) ?? [];
   return last === undefined || last === ''
-    ? 'the connection could not be made'
+    ? 'failed to connect'
     : last.replace(HOST_MISMATCH, '');
 }
 

@@ -42,7 +42,7 @@ export function aloud(log: ClientLogger): Aloud {
 export function firstCaller(called: (...args: never) => unknown): string {
   const place: { readonly stack?: string } = {};
   Error.captureStackTrace(place, called);
-  return place.stack?.split('\n')[1]?.trim() ?? 'at an unknown place';
+  return place.stack?.split('\n')[1]?.trim() ?? 'at an unknown location';
 }
 
 const REASONS: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
@@ -67,7 +67,7 @@ export class LockedOut {
   heed(error: unknown): boolean {
     if (!isRollcallError(error) || !REASONS.has(error.code)) return false;
     if (this.problem?.code !== error.code)
-      this.#log.warn({ ...this.#what, error }, 'not let in: asking again');
+      this.#log.warn({ ...this.#what, error }, 'authentication failed or permission denied; retrying');
     this.problem = error;
     return true;
   }

@@ -167,7 +167,7 @@ export class Links {
     const warm = this.#warm;
     if (warm === undefined) this.#keepWarm();
     else if (!warm.isConnected && nowMs - warm.sinceMs >= this.connectMsMax)
-      this.dismissWarm('takes too long to connect');
+      this.dismissWarm('timed out while connecting');
   }
 
   /** Discards the standby connection because it is not a usable failover target. */
@@ -260,7 +260,7 @@ export class Links {
     const isReconnect = this.state.value === 'DEGRADED';
     this.state.set('READY');
     const fields = { event: 'connection.ready', endpoint, isReconnect };
-    log.info(fields, isReconnect ? 'connection regained' : 'connected');
+    log.info(fields, isReconnect ? 'reconnected' : 'connected');
     // With only one known endpoint there is no failover target, so fetch the member list now.
     if (endpoints.all.length === 1) this.#askMembers(link);
     this.#keepWarm();
@@ -284,7 +284,7 @@ export class Links {
     if (this.state.value === 'READY') {
       this.state.set('DEGRADED');
       this.#options.log.warn(fields, `connection lost: ${plainText(error)}`);
-    } else this.#options.log.debug(fields, `no connection: ${plainText(error)}`);
+    } else this.#options.log.debug(fields, `connection failed: ${plainText(error)}`);
     link.settled();
     channel.close();
     for (const listener of [...this.#listeners]) listener(channel, false);
@@ -408,7 +408,7 @@ export class Links {
   #tear(error: RollcallError, contact: FirstContact): void {
     const { endpoints, time } = this.#options;
     const links = [this.#current, this.#warm];
-    this.dismissWarm('belongs to another cluster');
+    this.dismissWarm('belongs to a different cluster');
     if (this.#current !== undefined) this.leave(this.#current.channel, error);
     for (const link of links) if (link !== undefined) endpoints.succeeded(link.channel.endpoint);
     this.#notBeforeMs = time.nowMs() + TORN_MS;
@@ -459,7 +459,7 @@ export class Links {
   #outrun(link: Link): void {
     const current = this.#current;
     if (link !== this.#warm || current === undefined || current.isConnected) return;
-    this.leave(current.channel, lost(current.channel.endpoint, 'takes too long to connect'));
+    this.leave(current.channel, lost(current.channel.endpoint, 'timed out while connecting'));
   }
 
   #failed(link: Link, error: RollcallError): void {

@@ -170,7 +170,7 @@ export class Operation<T = unknown> implements Timed {
 /** Returns `payload`, the expected field of the response. Throws PROTOCOL if it is missing. */
 export function answered<T>({ result }: OperationResponse, answer: T | undefined): T {
   if (answer !== undefined) return answer;
-  const text = `unexpected answer ${result ?? 'without a result'}`;
+  const text = `unexpected response type: ${result ?? 'no result'}`;
   throw new RollcallError('PROTOCOL', text, { outcome: 'unknown' });
 }
 
@@ -277,7 +277,7 @@ export function plan<T>(parts: PlanParts<T>): OperationPlan<T> {
     checkRequest(operationProblem(body));
   }
   if (bytes > REQUEST_BYTES_MAX) {
-    const text = `a request of about ${bytes} bytes; ${REQUEST_BYTES_MAX} is the limit`;
+    const text = `request of about ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes`;
     throw new RollcallError('TOO_LARGE', text);
   }
   const message = { id: 0, seq: 0, timeoutMs: 0, ...body };
@@ -350,8 +350,8 @@ export function unreachable(
   if (cause?.code === 'UNAUTHENTICATED') return withOutcome(cause, outcome);
   const text =
     cause === undefined
-      ? 'no member has answered in time'
-      : `no member answers: ${plainText(cause)}`;
+      ? 'timed out waiting for a member to respond'
+      : `no member is reachable: ${plainText(cause)}`;
   return new RollcallError('UNAVAILABLE', text, { outcome, cause, reason: cause?.reason });
 }
 
@@ -364,7 +364,7 @@ export function tooLate(
   cutOffBy: RollcallError | undefined,
 ): RollcallError {
   if (outcome === 'not-applied' && cutOffBy !== undefined) return unreachable(outcome, cutOffBy);
-  return new RollcallError('TIMEOUT', `not answered within ${timeoutMs} ms`, { outcome });
+  return new RollcallError('TIMEOUT', `request timed out after ${timeoutMs} ms`, { outcome });
 }
 
 /**
@@ -378,12 +378,12 @@ export function notInTime(
   trouble: unknown,
 ): RollcallError {
   if (cutOffBy === undefined) return new RollcallError('TIMEOUT', what, { cause: trouble });
-  const text = `${what}: no member answers: ${plainText(cutOffBy)}`;
+  const text = `${what}: no member is reachable: ${plainText(cutOffBy)}`;
   return new RollcallError('TIMEOUT', text, { cause: cutOffBy });
 }
 
 export function breaking({ outcome }: Operation, cause: RollcallError): RollcallError {
-  const text = `this request breaks every connection that it is sent on: ${plainText(cause)}`;
+  const text = `this request breaks every stream that it is sent on: ${plainText(cause)}`;
   return new RollcallError('PROTOCOL', text, { outcome, cause });
 }
 
@@ -397,7 +397,7 @@ export function sessionEnded(cause: string): RollcallError {
 
 export function ofAnotherHistory(): RollcallError {
   const text =
-    'another cluster answers now, or this one was restored: the request was meant for the former';
+    'the cluster was replaced or restored; the request was meant for the previous cluster epoch';
   return new RollcallError('WRONG_CLUSTER', text);
 }
 
@@ -424,7 +424,7 @@ export function lost(endpoint: string, why: string): RollcallError {
 }
 
 export function stranger(endpoint: string): RollcallError {
-  return lost(endpoint, 'belongs to another cluster, or to an older state of this one');
+  return lost(endpoint, 'belongs to a different cluster or an older cluster epoch');
 }
 
 /**
@@ -494,5 +494,5 @@ export function aborted(
   signal: AbortSignal,
   outcome: FailureOutcome = 'not-applied',
 ): RollcallError {
-  return new RollcallError('ABORTED', 'the caller aborted', { outcome, cause: signal.reason });
+  return new RollcallError('ABORTED', 'the request was aborted by the caller', { outcome, cause: signal.reason });
 }

@@ -33,7 +33,7 @@ export function renewedContext(tls: TlsOptions, log: ClientLogger): () => Secure
       current = contextOf(newest, tls);
       texts = newest;
     } catch (error) {
-      log.warn({ error }, 'new files for TLS cannot be used: the former ones stay in use');
+      log.warn({ error }, 'failed to reload the TLS files; keeping the previous certificates');
     }
     return current;
   };

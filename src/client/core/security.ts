@@ -39,7 +39,7 @@ export function securityOf(tls: TlsOptions | undefined, log: ClientLogger): Secu
         if (checkServerIdentity(expected, shown) === undefined) return undefined;
         const names = shown.subjectaltname ?? 'no host';
         return new Error(
-          `${HOST_MISMATCH}its certificate is for ${names}, and not for ${expected}`,
+          `${HOST_MISMATCH}its certificate is valid for ${names}, not for ${expected}`,
         );
       },
     });

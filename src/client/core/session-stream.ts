@@ -185,7 +185,7 @@ export class StreamLink {
   }
 
   #leaveSilent({ channel }: Open): void {
-    this.#links.leave(channel, lost(channel.endpoint, 'does not answer any more'));
+    this.#links.leave(channel, lost(channel.endpoint, 'stopped responding'));
   }
 
   /** Fails over from a member that has reported no leader, if the standby member has one. */
@@ -449,7 +449,7 @@ class SecondOpinion {
     const tookMs = time.nowMs() - askedAtMs;
     if (other !== links.warm) return undefined;
     if (answer !== undefined) return isWell(answer) ? tookMs : undefined;
-    if (tookMs < ANSWER_MS_MAX + LATE_MS) links.dismissWarm('does not answer either');
+    if (tookMs < ANSWER_MS_MAX + LATE_MS) links.dismissWarm('is not responding either');
     return undefined;
   }
 }

@@ -379,9 +379,9 @@ export function logSession(keeper: SessionKeeper, log: ClientLogger): void {
     const fields = { event: 'session.state', session: keeper.id, state: value };
     if (value === 'LOST') log.error(fields, 'session lost');
     else if (value === 'SUSPENDED')
-      log.warn(fields, 'session suspended: the cluster does not answer');
+      log.warn(fields, 'session suspended: the cluster is not responding');
     else if (value === 'CONNECTED') {
-      log.info(fields, before === 'SUSPENDED' ? 'session regained' : 'session open');
+      log.info(fields, before === 'SUSPENDED' ? 'session resumed' : 'session open');
     } else if (value === 'CLOSED') log.info(fields, 'session closed');
     before = value;
   });

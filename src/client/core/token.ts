@@ -34,7 +34,7 @@ export function tokenSource(
   given: ClientOptions['token'],
   log: ClientLogger = NO_LOG,
 ): TokenSource | undefined {
-  if (typeof given === 'function') return renewed('the function of option token', kept(given), log);
+  if (typeof given === 'function') return renewed('the token callback', kept(given), log);
   const text = given ?? process.env.ROLLCALL_TOKEN ?? '';
   const token = atStart(given === undefined ? 'ROLLCALL_TOKEN' : 'option token', () => text);
   if (token !== undefined) return () => token;
@@ -49,7 +49,7 @@ function atStart(where: string, read: () => string): Secret | undefined {
   try {
     return secretOf(read());
   } catch (error) {
-    throw new RollcallError('INVALID_ARGUMENT', `${where} gives no token: ${reasonOf(error)}`);
+    throw new RollcallError('INVALID_ARGUMENT', `cannot get a token from ${where}: ${reasonOf(error)}`);
   }
 }
 
@@ -65,10 +65,10 @@ function renewed(where: string, read: () => unknown, log: ClientLogger): TokenSo
       token = secretOf(read());
       told = '';
     } catch (error) {
-      const text = `${where} gives no token: ${reasonOf(error)}`;
+      const text = `cannot get a token from ${where}: ${reasonOf(error)}`;
       const isKept = token !== undefined;
       if (told !== text)
-        log.warn({ isKept }, isKept ? `${text}; the former one stays in use` : text);
+        log.warn({ isKept }, isKept ? `${text}; keeping the previous token` : text);
       told = text;
       if (!isKept) throw new RollcallError('UNAUTHENTICATED', text);
     }
@@ -87,7 +87,7 @@ function contentOf(path: string): () => string {
     if (mtimeMs === changedAt) return content;
     const text = readFileSync(path, 'utf8').trim();
     // A file that has become empty is probably being rewritten.
-    if (text === '' && content !== '') throw new Error('it is empty');
+    if (text === '' && content !== '') throw new Error('the file is empty');
     if (text !== '') changedAt = mtimeMs;
     content = text;
     return content;
@@ -104,7 +104,7 @@ function secretOf(given: unknown): Secret | undefined {
     // Attach a handler, because an unhandled rejection would crash the process.
     if (given instanceof Promise) given.catch(() => undefined);
     const what = given instanceof Promise ? 'a promise' : given === null ? 'null' : typeof given;
-    throw new Error(`it must be text, and is ${what}`);
+    throw new Error(`expected a string, got ${what}`);
   }
   const text = given.trim();
   const problem = tokenProblem(text);
@@ -117,8 +117,8 @@ function secretOf(given: unknown): Secret | undefined {
  * quote their input and HTTP clients retain request headers.
  */
 function reasonOf(error: unknown): string {
-  if (error instanceof SyntaxError) return 'it cannot parse what it reads';
-  return error instanceof Error ? error.message.replace(TOKENS, '•••') : 'it failed';
+  if (error instanceof SyntaxError) return 'failed to parse the input';
+  return error instanceof Error ? error.message.replace(TOKENS, '•••') : 'unknown error';
 }
 
 export function showToken(metadata: Metadata, token: Secret | undefined): Metadata {
@@ -190,8 +190,7 @@ export class ShownToken {
     if (this.mayGoTo(endpoint)) return;
     throw new RollcallError(
       'INVALID_ARGUMENT',
-      `the token would go to ${endpoint} in clear, for everybody on the way to read: name the members' CA with tls or ` +
-        'ROLLCALL_CA, or allow it with insecure or ROLLCALL_INSECURE=true where the network keeps strangers away',
+      `refusing to send the token to ${endpoint} in plaintext; set the members' CA with tls or ROLLCALL_CA, ` + 'or set insecure or ROLLCALL_INSECURE=true only on a trusted network',
       { reason: 'PLAINTEXT_TOKEN' },
     );
   }

@@ -233,7 +233,7 @@ export class TreeCalls implements api.Tree {
 function checkBuilt(built: unknown): void {
   const isLater = built instanceof Promise;
   if (isLater) built.catch(() => undefined);
-  check('build', !isLater, 'a function that is not async');
+  check('build', !isLater, 'a synchronous function');
 }
 
 /**
@@ -296,7 +296,7 @@ function toBytes(data: api.Bytes): Uint8Array {
     checkText('data', data);
     return Buffer.from(data, 'utf8');
   }
-  check('data', data instanceof Uint8Array, 'text or bytes');
+  check('data', data instanceof Uint8Array, 'a string or Uint8Array');
   return data;
 }
 

@@ -198,7 +198,7 @@ class Attempt<Request, Response> {
       const isLate = this.#terms.limit.aborted || isRollcallError(error, 'TIMEOUT');
       if (!isLate || timeoutMs < leftMs || !channel.isConnected) throw this.#asSeen(error);
       this.#isOver = true;
-      throw new RollcallError('TIMEOUT', `not answered within ${this.#terms.timeoutMs} ms`, {
+      throw new RollcallError('TIMEOUT', `request timed out after ${this.#terms.timeoutMs} ms`, {
         outcome: this.outcome,
       });
     }
@@ -243,7 +243,7 @@ class Attempt<Request, Response> {
     // else detects that while no call can be sent.
     const stopWaiting = time.after(links.connectMsMax, () => {
       if (!channel.isConnected)
-        links.leave(channel, lost(channel.endpoint, 'takes too long to connect'));
+        links.leave(channel, lost(channel.endpoint, 'timed out while connecting'));
     });
     let forget: (() => void)[] = [];
     await new Promise<void>((resolve, reject) => {

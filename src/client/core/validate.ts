@@ -52,7 +52,7 @@ export function checkName(what: string, name: unknown): void {
 export function timeoutProblem(timeoutMs: number): string | undefined {
   if (typeof timeoutMs === 'number' && timeoutMs >= 0 && timeoutMs <= TIMER_MS_MAX)
     return undefined;
-  return `timeoutMs must be from 0 to ${TIMER_MS_MAX}: ${timeoutMs}`;
+  return `timeoutMs must be from 0 to ${TIMER_MS_MAX}, got ${timeoutMs}`;
 }
 
 export function checkTimeout(timeoutMs: number): void {
@@ -63,7 +63,7 @@ export function checkTimeout(timeoutMs: number): void {
 /** Throws INVALID_ARGUMENT unless the value is undefined or an integer from 0 to TIMER_MS_MAX. */
 export function checkWhole(option: string, value: number | undefined): void {
   const isFit = value === undefined || (Number.isInteger(value) && value >= 0);
-  check(option, isFit && (value ?? 0) <= TIMER_MS_MAX, `a whole number from 0 to ${TIMER_MS_MAX}`);
+  check(option, isFit && (value ?? 0) <= TIMER_MS_MAX, `an integer from 0 to ${TIMER_MS_MAX}`);
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
@@ -98,7 +98,7 @@ export function checkFilter(filter: api.InstanceFilter | undefined): void {
   if (filter === undefined) return;
   check('filter', typeof filter === 'object' && filter !== null, '{ tags, zone, states }');
   const { tags, zone = '', states = [] } = filter;
-  check('filter.states', Array.isArray(states), 'a list of states');
+  check('filter.states', Array.isArray(states), 'an array of states');
   for (const state of states) checkState(state);
   const problem = codec('InstanceFilter').problem({ tags, zone });
   checkRequest(problem && `filter${problem}`);
@@ -113,7 +113,7 @@ export function checkWatch(path: string, options: api.WatchOptions): void {
   check('scope', SCOPES.includes(scope), SCOPES.join(', '));
   const isRevision = Number.isSafeInteger(from) && (from as number) >= 0;
   check('from', isRevision || from === 'snapshot' || from === 'now', 'snapshot, now or a revision');
-  check('buffer', Number.isInteger(buffer) && buffer >= 1, 'a whole number from 1');
+  check('buffer', Number.isInteger(buffer) && buffer >= 1, 'a positive integer');
   check('onOverflow', onOverflow === 'resync' || onOverflow === 'fail', 'resync or fail');
   checkSignal(signal);
 }

@@ -190,7 +190,7 @@ export class TreeWatch implements api.Watch {
    */
   #claim(): void {
     if (this.#isRead && !this.isEnded)
-      throw invalid('this watch is being read already: start another watch');
+      throw invalid('this watch already has a consumer; start another watch instead');
     this.#isRead = true;
   }
 
@@ -210,7 +210,7 @@ export class TreeWatch implements api.Watch {
   #overflow(): void {
     this.#host.stopWatch(this);
     if (this.#onOverflow === 'fail') {
-      const text = 'the reader of a watch was too slow: events did not fit into its buffer';
+      const text = 'watch buffer overflowed because the consumer was too slow';
       return this.fail(new RollcallError('OVERLOADED', text));
     }
     this.feed.forget();

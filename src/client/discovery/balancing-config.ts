@@ -47,8 +47,8 @@ export function checkBalancing({ balancer, balancing }: DiscoverOptions): void {
   if (balancing === undefined) return;
   checkObject('balancing', balancing);
   const { zone, failover, boundedLoad } = balancing;
-  check('balancing.zone', zone === undefined || typeof zone === 'string', 'a name');
-  check('balancing.failover', isFailover(failover), '"place", a list of roles, or false');
+  check('balancing.zone', zone === undefined || typeof zone === 'string', 'a string');
+  check('balancing.failover', isFailover(failover), '"place", an array of roles, or false');
   if (boundedLoad !== false) checkNumber('balancing.boundedLoad', boundedLoad, BOUNDED_LOAD);
   checkNumbers('balancing', OWN, balancing as Given);
   checkSubset(balancer, balancing.subset);
@@ -59,7 +59,7 @@ export function checkBalancing({ balancer, balancing }: DiscoverOptions): void {
 function checkSubset(balancer: DiscoverOptions['balancer'], subset = 0): void {
   check('balancing.subset', Number.isInteger(subset), WHOLE);
   const isKeyed = balancer !== undefined && KEYED_POLICIES.includes(balancer);
-  const wanted = `0 with the balancer ${balancer}: callers with different subsets would send one key to different instances`;
+  const wanted = `0 with the ${balancer} balancer, because clients with different subsets would send the same key to different instances`;
   check('balancing.subset', subset === 0 || !isKeyed, wanted);
 }
 

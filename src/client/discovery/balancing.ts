@@ -205,7 +205,7 @@ export class Balancing {
     const { attempt = 1, repeated = false } = options;
     if (attempt === 1) this.#budget.called(this.nowMs());
     if (repeated && !this.#budget.take(this.nowMs()))
-      throw this.#overloaded(attempt, 'the retry budget is used up');
+      throw this.#overloaded(attempt, 'the retry budget is exhausted');
     const isNew = this.#isOfNew(options);
     const { isPanic } = this.#choiceFor(options, isNew);
     const exclude = [...(options.exclude ?? [])];
@@ -223,8 +223,8 @@ export class Balancing {
     }
     const why =
       this.#health.serviceBreaker === 'OPEN'
-        ? 'the circuit breaker of the service is open'
-        : 'every instance has reached its limit of requests, or is being probed';
+        ? 'the service-wide circuit breaker is open'
+        : 'all instances are at their request limit or have a half-open circuit breaker';
     throw this.#overloaded(attempt, why);
   }
 
@@ -320,7 +320,7 @@ export class Balancing {
     if (isNew === this.#isNewWhole && choice.isPanic !== this.#isPanic) {
       this.#isPanic = choice.isPanic;
       const reason = this.#isPanic
-        ? 'too few instances are healthy: all are used'
+        ? 'too few healthy instances; routing to all instances'
         : 'enough instances are healthy again';
       this.#tell({ id: undefined, type: this.#isPanic ? 'panic' : 'calm', reason });
     }

@@ -219,14 +219,14 @@ export class ServiceDiscovery implements api.Discovery {
 
   #noInstance(): RollcallError {
     const { error } = this.#known.sets.value;
-    const notYet = error?.message ?? 'the list of instances is not loaded yet: await ready()';
+    const notYet = error?.message ?? 'the instance list is not loaded yet; await ready() first';
     const why = this.state === 'PENDING' ? notYet : whyNone(this.#known.sets.value);
     return new RollcallError('NO_INSTANCE', `${this.service}: ${why}`);
   }
 
   #notReady(min: number, signal: AbortSignal | undefined): RollcallError {
     if (this.#known.failure !== undefined) return this.#known.failure;
-    if (this.state === 'CLOSED') return new RollcallError('CLOSED', 'the discovery was closed');
+    if (this.state === 'CLOSED') return new RollcallError('CLOSED', 'the discovery view was closed');
     const { error } = this.#known.sets.value;
     if (error !== undefined) return error;
     if (signal?.aborted === true) return aborted(signal);
@@ -244,13 +244,13 @@ function whyNotReady(instances: readonly Instance[], min: number): string {
 function whyNone({ instances: known, state }: api.InstanceSet): string {
   if (known.length === 0)
     return state === 'STALE'
-      ? 'no instance is known, and no leader has confirmed that lately'
-      : 'no instance is registered';
+      ? 'no instances are known, and the list is stale (no recent leader confirmation)'
+      : 'no instances are registered';
   const states = new Set(known.map(({ state }) => state));
   // If an instance is UP, the pick's own options excluded everything, so the states are not worth
   // listing.
   const shown = known.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
-  return `none of ${known.length} known instances can be used${shown}`;
+  return `none of the ${known.length} known instances is usable${shown}`;
 }
 
 function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
@@ -293,7 +293,7 @@ export class OpenViews {
     if (count <= VIEWS_EXPECTED_MAX || this.#wasTold) return;
     this.#wasTold = true;
     this.#warn(
-      `${count} views of ${view.service} are open, the last made ${firstCaller(opener)}: make one view and keep it, or close each`,
+      `${count} discovery views of ${view.service} are open, the latest created ${firstCaller(opener)}; reuse one view, or close each after use`,
     );
   }
 

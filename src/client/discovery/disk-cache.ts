@@ -103,12 +103,12 @@ export class RollKeeper implements SavedRolls {
     try {
       const { roll, refused } = (await this.#files.read(place)) ?? {};
       const isOurs = isSameCluster(roll?.clusterEpoch, this.#host.history());
-      const reason = isOurs ? refused : 'it is of another cluster';
+      const reason = isOurs ? refused : 'the file belongs to a different cluster';
       if (reason === undefined) return roll;
       const file = this.#files.path(place);
-      log.warn({ service, file, reason }, 'the saved list of a service is not used');
+      log.warn({ service, file, reason }, 'ignoring the cached instance list of a service');
     } catch (error) {
-      log.warn({ service, error }, 'the saved list of a service cannot be read');
+      log.warn({ service, error }, 'failed to read the cached instance list of a service');
     }
     return undefined;
   }
@@ -163,7 +163,7 @@ export class RollKeeper implements SavedRolls {
       this.#isFailing = false;
     } catch (error) {
       place.notBeforeMs = time.nowMs() + RETRY_MS;
-      if (!this.#isFailing) log.warn({ error }, 'last known instances cannot be saved');
+      if (!this.#isFailing) log.warn({ error }, 'failed to write the instance list to the disk cache');
       this.#isFailing = true;
     }
   }
@@ -204,7 +204,7 @@ function isNewer(a: SavedRoll, b: SavedRoll, wallMs: number): boolean {
 
 /** Age after which a temporary file is considered abandoned and deleted. */
 const UNFINISHED_MS_MAX = 3_600_000;
-const TOO_LARGE = `it has more than ${SAVED_ROLL_BYTES_MAX} bytes`;
+const TOO_LARGE = `the file is larger than ${SAVED_ROLL_BYTES_MAX} bytes`;
 
 /**
  * Stores cached instance lists as files in one directory. Writes are atomic: a reader sees the old
@@ -366,7 +366,7 @@ export function* decodeRoll(
     yield;
   }
   const trailer = TRAILER.exec(bytes.toString('latin1', body.length));
-  if (trailer?.[1] !== hash.digest('hex')) return { refused: 'it is damaged: wrong checksum' };
+  if (trailer?.[1] !== hash.digest('hex')) return { refused: 'the file is corrupt: checksum mismatch' };
   return yield* decodeBody(subject, body.subarray(HEADER.length));
 }
 
@@ -375,29 +375,29 @@ function headerProblem(bytes: Buffer): string | undefined {
   if (start.startsWith(HEADER)) return undefined;
   const version = /^rollcall saved roll ([1-9][0-9]{0,8})\n/.exec(start)?.[1];
   return version === undefined
-    ? 'it is not a saved list'
-    : `its format ${version} is of a newer version`;
+    ? 'the file is not an instance list cache'
+    : `the file has format version ${version}, which is newer than this client supports`;
 }
 
 function* decodeBody(subject: SavedSubject, body: Buffer): Generator<undefined, DecodedRoll> {
   const end = body.indexOf(NEWLINE);
   const facts = parseObject(body.subarray(0, Math.max(0, end)));
-  if (facts === undefined) return { refused: 'its header is missing' };
+  if (facts === undefined) return { refused: 'the file header is missing' };
   const isIts = facts.service === subject.service && facts.filter === filterText(subject.filter);
-  if (!isIts) return { refused: 'it is of another service' };
+  if (!isIts) return { refused: 'the file belongs to a different service or filter' };
   const instances = new Map<string, Instance>();
   for (let at = end + 1; at < body.length; ) {
     const next = body.indexOf(NEWLINE, at);
     const instance = decodeLine(subject.service, body.subarray(at, Math.max(at, next)));
     if (instance === undefined || instances.has(instance.id)) {
-      return { refused: 'it has a line that is not an instance' };
+      return { refused: 'the file contains an invalid instance line' };
     }
     instances.set(instance.id, instance);
     at = next + 1;
     if (instances.size % PIECE_INSTANCES === 0) yield;
   }
   const roll = rollOf(facts, [...instances.values()]);
-  return roll === undefined ? { refused: 'its header is invalid' } : { roll };
+  return roll === undefined ? { refused: 'the file header is invalid' } : { roll };
 }
 
 function factsOf(subject: SavedSubject, roll: SavedRoll): JsonObject {

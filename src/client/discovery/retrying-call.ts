@@ -210,7 +210,7 @@ class Limit {
     if (signal?.aborted === true) this.#onAbort();
     else this.#unlisten = signal && onAbort(signal, this.#onAbort);
     if (timeoutMs === undefined) return;
-    const late = new RollcallError('TIMEOUT', `not done within ${timeoutMs} ms`, {
+    const late = new RollcallError('TIMEOUT', `call timed out after ${timeoutMs} ms`, {
       outcome: 'unknown',
     });
     this.#cancel = startDeadline(time, timeoutMs, () => this.#controller.abort(late));

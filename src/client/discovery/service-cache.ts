@@ -375,7 +375,7 @@ export class KnownRoll {
     if (isClosed) return;
     this.failure = error;
     const service = this.#service;
-    if (error !== undefined) this.#host.log.error({ service, error }, 'discovery ended');
+    if (error !== undefined) this.#host.log.error({ service, error }, 'service discovery watch failed');
     this.#place?.end();
     this.#learn({ type: 'closed' });
     this.#question.stop();

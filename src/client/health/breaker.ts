@@ -109,7 +109,7 @@ export class Breaker {
     this.#countsFromMs = nowMs;
     this.#probes = [];
     this.#successes = 0;
-    return { state: 'HALF_OPEN', reason: `${this.#terms.probes} calls at once test it` };
+    return { state: 'HALF_OPEN', reason: `allowing ${this.#terms.probes} concurrent probe calls` };
   }
 
   /** Returns when `tick` must next be called, or Infinity if nothing is scheduled. */
@@ -138,7 +138,7 @@ export class Breaker {
     const { consecutiveFailures } = this.#terms;
     if (result === 'ok' || consecutiveFailures === 0) return undefined;
     if (this.#failuresInRow < consecutiveFailures) return undefined;
-    return `${this.#failuresInRow} failures in a row`;
+    return `${this.#failuresInRow} consecutive failures`;
   }
 
   #excess(nowMs: number): string | undefined {
@@ -155,8 +155,8 @@ export class Breaker {
   // ---- Half-open state ----
 
   #probed(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
-    if (result === 'error') return this.#open('a test call failed', nowMs);
-    if (latencyMs >= this.#terms.slowMs) return this.#open('a test call was slow', nowMs);
+    if (result === 'error') return this.#open('a probe call failed', nowMs);
+    if (latencyMs >= this.#terms.slowMs) return this.#open('a probe call was slow', nowMs);
     this.#successes++;
     return this.#successes >= this.#terms.probes ? this.#close(nowMs) : undefined;
   }
@@ -197,12 +197,12 @@ export class Breaker {
     this.#failuresInRow = 0;
     this.#counts.clear();
     this.#probes = [];
-    return { state: 'CLOSED', reason: `${this.#successes} calls in a row succeeded` };
+    return { state: 'CLOSED', reason: `${this.#successes} consecutive probe calls succeeded` };
   }
 }
 
 function describeShare(percent: number, calls: number, what: string): string {
-  return `${Math.round(percent)} % of ${calls} calls ${what}`;
+  return `${Math.round(percent)}% of ${calls} calls ${what}`;
 }
 
 /** An object that can own a circuit breaker, which is created on its first call. */
@@ -220,7 +220,7 @@ interface BreakersTerms {
 }
 
 const NEVER_MS = Number.POSITIVE_INFINITY;
-const SWITCHED_OFF: BreakerChange = { state: 'CLOSED', reason: 'breakers are off' };
+const SWITCHED_OFF: BreakerChange = { state: 'CLOSED', reason: 'circuit breakers were disabled' };
 
 /**
  * The circuit breakers of one discovery view: an optional service-wide breaker, and one for each

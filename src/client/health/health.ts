@@ -126,7 +126,7 @@ export class Health {
    */
   end(id: string, result: 'ok' | 'error' | 'cancelled', latencyMs: number, nowMs: number): void {
     const record = this.#records.get(id);
-    assert(record !== undefined && record.underWay > 0, 'a call ends that was not let go');
+    assert(record !== undefined && record.underWay > 0, 'end() was called for a call that was not admitted');
     this.#records.release(record);
     this.#underWay--;
     if (result === 'cancelled') {
@@ -151,7 +151,7 @@ export class Health {
     if (this.#warmth.pass(nowMs)) this.version++;
     if (nowMs < this.#dueMs) return;
     this.#breakers.pass(this.#out, nowMs);
-    this.#readmitted(this.#ejections?.readmitDue(nowMs), 'its time is up');
+    this.#readmitted(this.#ejections?.readmitDue(nowMs), 'the ejection period has ended');
     const ejected = this.#ejections?.sweepDue(this.#records.values(), nowMs) ?? [];
     for (const { track, reason } of ejected) this.#ejected(track, reason);
     this.#dueMs = NEVER_MS;
@@ -178,7 +178,7 @@ export class Health {
     for (const record of renewed) this.#renew(record, nowMs);
     for (const record of lost) this.#forget(record, nowMs);
     this.#warmth.retain(isFirst ? NO_DIFFERENCE : difference, this.#upCount, nowMs);
-    this.#readmitted(this.#ejections?.resize(this.#upCount, nowMs), 'too few are left');
+    this.#readmitted(this.#ejections?.resize(this.#upCount, nowMs), 'too few instances remain');
     this.version++;
   }
 
@@ -256,7 +256,7 @@ export class Health {
   #renew(record: InstanceRecord, nowMs: number): void {
     const { isOut, breaker } = record;
     this.#forget(record, nowMs);
-    const reason = 'another server has its id';
+    const reason = 'another server took over the instance ID';
     if (isOut) this.#tell({ id: record.id, type: 'readmitted', reason });
     if (breaker?.isTurned === true) this.#tell({ id: record.id, type: 'closed', reason });
   }
@@ -273,13 +273,13 @@ export class Health {
     if (terms !== undefined) {
       ejections?.retune(terms);
       this.#ejections ??= new Ejections(terms);
-      this.#readmitted(this.#ejections.resize(this.#upCount, nowMs), 'fewer may be out');
+      this.#readmitted(this.#ejections.resize(this.#upCount, nowMs), 'the ejection limit was lowered');
       return;
     }
     this.#ejections = undefined;
     const out = [...this.#out].filter(({ isOut }) => isOut);
     for (const record of this.#records.values()) ejections?.readmit(record, nowMs);
-    this.#readmitted(out, 'ejection is off');
+    this.#readmitted(out, 'outlier detection was disabled');
   }
 }
 

@@ -89,7 +89,7 @@ export class Ejections<T extends Track> {
     const { consecutiveErrors } = this.#terms;
     if (!isError || consecutiveErrors === 0 || track.errorsInRow < consecutiveErrors)
       return undefined;
-    return this.#eject(track, nowMs) ? `${track.errorsInRow} errors in a row` : undefined;
+    return this.#eject(track, nowMs) ? `${track.errorsInRow} consecutive errors` : undefined;
   }
 
   /** Readmits and returns the instances whose ejection period has ended. */
@@ -207,7 +207,7 @@ function leastSuccess(judged: readonly Counts[], deviations: number): number {
 function tooLittleSuccess(counts: Counts, least: number): string | undefined {
   const success = successOf(counts);
   if (success >= least) return undefined;
-  return `${rounded(success)} % of ${counts.calls} calls succeeded, less than ${rounded(least)} %`;
+  return `${rounded(success)}% of ${counts.calls} calls succeeded, below the threshold of ${rounded(least)}%`;
 }
 
 function tooManyFailures(
@@ -216,7 +216,7 @@ function tooManyFailures(
 ): string | undefined {
   const failed = (errors * 100) / calls;
   if (failurePercent === 0 || failed < failurePercent) return undefined;
-  return `${rounded(failed)} % of ${calls} calls failed`;
+  return `${rounded(failed)}% of ${calls} calls failed`;
 }
 
 function successOf({ calls, errors }: Counts): number {

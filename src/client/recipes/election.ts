@@ -57,12 +57,12 @@ async function runElected<T>(
     // have taken over, and the work may not be valid.
     if (!leadership.signal.aborted) {
       await leadership.resign().catch((error) => {
-        host.log.warn({ error }, 'giving up leadership was not confirmed');
+        host.log.warn({ error }, 'the cluster did not confirm resigning from leadership');
       });
       if (end.status === 'rejected') throw end.reason;
       return end.value;
     }
-    host.log.warn({ error: leadership.signal.reason }, 'leadership was lost: running for it again');
+    host.log.warn({ error: leadership.signal.reason }, 'leadership lost; campaigning again');
     await pause(host.time, AGAIN_MS, signal);
     if (signal?.aborted === true) throw aborted(signal);
   }

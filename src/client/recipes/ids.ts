@@ -82,7 +82,7 @@ export async function createIds(
   options: IdsOptions = {},
 ): Promise<Ids<bigint | number>> {
   checkObject('client', host.client);
-  checkName('name of ids', name);
+  checkName('ID generator name', name);
   checkOptions('ids', options);
   const { bits = 64 } = options;
   check('bits', bits === 64 || bits === 53, '64 or 53');
@@ -138,7 +138,7 @@ class Makers {
 
   async renew({ path, version, history, ...taken }: Taken): Promise<Taken> {
     if (this.#history !== history)
-      throw new RollcallError('BAD_VERSION', `${path} is of a cluster that is gone`);
+      throw new RollcallError('BAD_VERSION', `${path} was leased from a cluster that has been replaced or restored`);
     // Never shorten the lease, because IDs may already have been generated up to its previous end.
     const until = Math.max(taken.until, this.nowMs() + this.#host.aheadMs);
     const { stat } = await this.#host.client.set(path, this.#say(until), { version });
@@ -197,7 +197,7 @@ class Makers {
     const all = makers.map((maker) => ({ maker, node: known.get(maker) }));
     const free = all.filter(({ node }) => node === undefined || promisedIn(node).until < nowMs);
     if (free.length > 0) return free;
-    const text = `all ${this.#count} numbers below ${this.#path} are taken: use another name, or ids of 64 bits`;
+    const text = `all ${this.#count} worker IDs under ${this.#path} are in use; use another name or 64-bit IDs`;
     throw new RollcallError('OVERLOADED', text);
   }
 
@@ -209,7 +209,7 @@ class Makers {
     if (fromMs < this.#host.epochMs)
       throw new RollcallError(
         'UNAVAILABLE',
-        `the clock of the leader is wrong: it says ${new Date(fromMs).toISOString()}`,
+        `the leader's clock is wrong: it reports ${new Date(fromMs).toISOString()}`,
       );
     const until = fromMs + this.#host.aheadMs;
     const path = childPath(this.#path, String(maker));
@@ -280,7 +280,7 @@ class IdMaker implements Ids<bigint | number> {
   next(): bigint | number {
     const taken = this.#taken;
     if (this.#isClosed || taken === undefined)
-      throw new RollcallError('CLOSED', 'these ids were closed');
+      throw new RollcallError('CLOSED', 'the ID generator was closed');
     const nowMs = this.#makers.nowMs();
     if (nowMs > this.#lastMs || this.#count === this.#countMax)
       this.#last = this.#firstOf(Math.max(nowMs, this.#lastMs + 1), taken);
@@ -296,7 +296,7 @@ class IdMaker implements Ids<bigint | number> {
     if (timeMs > until)
       throw new RollcallError(
         'UNAVAILABLE',
-        'no more ids until the cluster answers: the time that was taken in advance is used up',
+        'cannot generate IDs until the cluster responds: the worker ID lease has expired',
       );
     this.#count = 0;
     this.#lastMs = timeMs;
@@ -323,7 +323,7 @@ class IdMaker implements Ids<bigint | number> {
     try {
       await this.#makers.release(taken, this.#lastMs);
     } catch (error) {
-      this.#host.log.debug({ error }, 'the number of a maker of ids is free in a minute');
+      this.#host.log.debug({ error }, 'failed to release the worker ID; its lease expires within a minute');
     }
   }
 
@@ -344,7 +344,7 @@ class IdMaker implements Ids<bigint | number> {
     } catch (error) {
       if (this.#isClosed) return;
       const isLost = isRollcallError(error, 'BAD_VERSION') || isRollcallError(error, 'NO_NODE');
-      this.#host.log.warn({ error }, 'the number of a maker of ids was not renewed');
+      this.#host.log.warn({ error }, 'failed to renew the worker ID lease');
       if (isLost) await this.begin().catch(() => this.#renewIn(AGAIN_MS));
       else this.#renewIn(AGAIN_MS);
     }

@@ -170,7 +170,7 @@ async function stand(wait: Wait): Promise<Held> {
       const isRefused = wait.hasStood && terms.lockedOut.heed(error);
       if (!isRefused && !isPassing(error)) throw error;
       wait.trouble = error;
-      const text = 'session lost: waiting again, at the end of the line';
+      const text = 'session lost; rejoining at the back of the queue';
       if (!isRefused) host.log.warn({ path: terms.path, error }, text);
       await pause(host.time, isRefused ? REFUSED_AGAIN_MS : AGAIN_MS, limit);
     }
@@ -195,7 +195,7 @@ async function standOnce(wait: Wait): Promise<Held> {
 
 async function leaveAll({ log }: RecipeHost, seat: Seat | undefined, leave: () => Promise<void>) {
   await seat?.leave().catch((error) => {
-    const text = 'a node could not be deleted: others wait for it until its session ends';
+    const text = 'failed to delete a queue node; it blocks other waiters until its session ends';
     log.warn({ path: seat.path, error }, text);
   });
   await leave();
@@ -210,7 +210,7 @@ async function reachFront(wait: Wait, seat: Seat): Promise<void> {
     wait.hasStood = true;
     terms.lockedOut.over();
     const place = nodes.findIndex(({ stat }) => stat.createRevision === seat.createRevision);
-    if (place < 0) throw new RollcallError('NO_NODE', `somebody deleted ${seat.path}`);
+    if (place < 0) throw new RollcallError('NO_NODE', `${seat.path} was deleted by another client`);
     const { limit: places = 1 } = terms;
     const before = nodes.slice(0, place);
     if (hasRoom(terms, before)) break;
@@ -246,14 +246,14 @@ function hasRoom({ path, limit: places = 1 }: WaitTerms, before: readonly TreeNo
     const [, limit, isLock] = LIMIT.exec(nameOf(node.path)) ?? [];
     const found = isLock === undefined ? Number(limit ?? places) : 1;
     if (found === places) continue;
-    const text = `${path} is used by ${describeLimit(found)} already, and this is ${describeLimit(places)}: say the same limit everywhere, or take another path`;
+    const text = `${path} is already used by ${describeLimit(found)}, but this is ${describeLimit(places)}; ` + 'use the same limit everywhere, or a different path';
     throw new RollcallError('INVALID_ARGUMENT', text, { reason: 'LIMIT_MISMATCH' });
   }
   return before.length < places;
 }
 
 function describeLimit(places: number): string {
-  return places === 1 ? 'a lock for one holder' : `a semaphore with the limit ${places}`;
+  return places === 1 ? 'an exclusive lock' : `a semaphore with limit ${places}`;
 }
 
 /**
@@ -289,7 +289,7 @@ function isPassing(error: unknown): boolean {
 }
 
 function notGranted({ host, terms, trouble }: Wait): RollcallError {
-  return host.late(`${terms.path} was not acquired in time`, trouble);
+  return host.late(`timed out waiting to acquire ${terms.path}`, trouble);
 }
 
 function taken({ path }: SeatTerms): RollcallError {
@@ -355,7 +355,7 @@ class Seat {
 
 function whyGone(path: string, cause: Cause | undefined): RollcallError {
   if (cause !== undefined && SESSION_ENDS.includes(cause)) return sessionEnded(cause);
-  return new RollcallError('NO_NODE', `somebody deleted ${path}`);
+  return new RollcallError('NO_NODE', `${path} was deleted by another client`);
 }
 
 /**
@@ -447,7 +447,7 @@ export class Held {
   /** Like `release`, but logs a failure instead of rejecting. */
   async drop(): Promise<void> {
     await this.release().catch((error) => {
-      this.#host.log.warn({ path: this.seat.path, error }, 'release was not confirmed');
+      this.#host.log.warn({ path: this.seat.path, error }, 'the cluster did not confirm the lock release');
     });
   }
 
@@ -464,8 +464,8 @@ export class Held {
 }
 
 function notReleased(path: string, timeoutMs: number): RollcallError {
-  const text = `the cluster did not confirm within ${timeoutMs} ms that ${path} is gone`;
-  return new RollcallError('TIMEOUT', `${text}; it is removed with its session at the latest`, {
+  const text = `the cluster did not confirm the deletion of ${path} within ${timeoutMs} ms`;
+  return new RollcallError('TIMEOUT', `${text}; it will be deleted when its session ends, at the latest`, {
     outcome: 'unknown',
   });
 }

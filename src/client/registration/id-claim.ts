@@ -146,8 +146,8 @@ async function withHolder(
   if (node === undefined || holder === undefined) return refusal;
   const since = new Date(node.stat.createTime).toISOString();
   const stays = node.stat.kind === 'ephemeral' ? '' : ' until it is deregistered';
-  const text = `${service}/${id} is ${holder.url}, on the roll since ${since}${stays}`;
-  return new RollcallError('ID_IN_USE', `the id is in use: ${text}`, { cause: refusal });
+  const text = `${service}/${id} is ${holder.url}, registered since ${since}${stays}`;
+  return new RollcallError('ID_IN_USE', `the instance ID is in use: ${text}`, { cause: refusal });
 }
 
 /** Deletes the instance's node if this connection's session owns it. */
@@ -183,8 +183,8 @@ const FIXED = ['service', 'id', 'registeredAt'] as const;
 
 /** Returns the spec with a validated patch applied. The identifying fields cannot be changed. */
 export function patched(spec: InstanceSpec, patch: InstancePatch): InstanceSpec {
-  check('patch', typeof patch === 'object' && patch !== null, 'the fields to change');
-  for (const field of FIXED) check(`patch.${field}`, !(field in patch), 'left as it is');
+  check('patch', typeof patch === 'object' && patch !== null, 'an object with the fields to change');
+  for (const field of FIXED) check(`patch.${field}`, !(field in patch), 'omitted, because it cannot be changed');
   checkState(patch.state);
   const stated = Object.entries(patch).filter(([, value]) => value !== undefined);
   const wanted: InstanceSpec = { ...spec, ...Object.fromEntries(stated) };

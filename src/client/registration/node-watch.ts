@@ -117,8 +117,8 @@ export class OwnNode {
  * would detect.
  */
 function describeTaker(by: Instance | undefined, { address, port }: Instance): string {
-  const text = 'another registration took the id';
+  const text = 'another registration took over the instance ID';
   if (by === undefined) return text;
   if (by.address !== address || by.port !== port) return `${text}: ${by.url}`;
-  return `${text}: it says the same address and port (${by.url}), as this server would after a restart; if both run, let each say where callers reach it`;
+  return `${text}: it has the same address and port (${by.url}), as if this server had restarted; ` + 'if both are running, give each its own advertised address';
 }

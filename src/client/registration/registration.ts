@@ -233,7 +233,7 @@ export class ServiceRegistration implements api.Registration {
 
   describe(): api.RegistrationDescription {
     const { service, id, state, url, reason } = this;
-    const addressReason = this.#chosen?.why ?? 'it was given';
+    const addressReason = this.#chosen?.why ?? 'it was set explicitly';
     return { service, id, state, url, addressReason, reason: reason?.message };
   }
 
@@ -305,7 +305,7 @@ export class ServiceRegistration implements api.Registration {
     const state = await underLimit(limits, (limit) => this.#states.until(isDone, limit));
     if (this.#isOver) throw this.#reason ?? closed();
     if (state === undefined) {
-      throw new RollcallError('TIMEOUT', 'it was not registered again in time');
+      throw new RollcallError('TIMEOUT', 'timed out waiting for the instance to be re-registered');
     }
     return this.instance;
   }
@@ -352,7 +352,7 @@ export class ServiceRegistration implements api.Registration {
     const { service, id } = this;
     this.#claim.takeNextId();
     const fields = { service, id, next: this.id };
-    this.#host.log.warn(fields, 'another server took its id: taking the next');
+    this.#host.log.warn(fields, 'another server took over the instance ID; registering under the next ID');
     this.#states.set('REGISTERING');
     this.#registerAgain();
   }
@@ -377,7 +377,7 @@ export class ServiceRegistration implements api.Registration {
     if (address === former) return;
     const { service, id } = this;
     const fields = { service, id, address, former };
-    this.#host.log.warn(fields, 'the address of this machine changed: updating the registration');
+    this.#host.log.warn(fields, 'the address of this machine changed; updating the registration');
     // Ignore errors. A failed update is retried at the next address check.
     await this.#change({ address }, {}).catch(() => undefined);
   }
@@ -400,7 +400,7 @@ export class ServiceRegistration implements api.Registration {
     this.#stopListening();
     if (this.#states.value !== 'REGISTERING') {
       const { service, id } = this;
-      this.#host.log.warn({ service, id }, 'registration lost with its session: registering again');
+      this.#host.log.warn({ service, id }, 'registration was lost with its session; re-registering');
     }
     this.#states.set('REGISTERING');
     const { time, random } = this.#host;

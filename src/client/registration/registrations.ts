@@ -141,7 +141,7 @@ export class Registrations {
     const member = await this.#whereabouts.memberElsewhere({}).catch(() => undefined);
     if (member === undefined) return;
     const text =
-      'registered at a loopback address, and a member runs on another machine: callers there cannot reach it';
+      'registered a loopback address, but a member runs on another machine; ' + 'clients there cannot reach this instance';
     this.#host.log.warn({ service, id, address, member }, text);
   }
 

@@ -59,7 +59,7 @@ export async function resolveTarget(
 ): Promise<Target> {
   const target = typeof given === 'number' ? { port: given } : given;
   const isPlace = typeof target === 'object' && target !== null;
-  check('target', isPlace, 'a port, { port, … }, or a server that listens or will');
+  check('target', isPlace, 'a port, an object with a port, or a server that is or will be listening');
   if (!isServer(target)) checkOptions('target of register', target);
   const server = isServer(target) ? target : undefined;
   const place = isServer(target) ? await listening(target, terms) : target;
@@ -142,7 +142,7 @@ async function listening(
   if (!server.listening) await untilListening(server, terms);
   const place = server.address();
   if (place === null || typeof place === 'string') {
-    const text = 'the server does not listen on a port: callers cannot reach a unix socket';
+    const text = 'the server is not listening on a TCP port; a Unix socket cannot be registered';
     throw new RollcallError('INVALID_ARGUMENT', text);
   }
   return { address: place.address, port: place.port };
@@ -159,7 +159,7 @@ async function untilListening(server: ServerLike, { options, over }: TargetTerms
   if (over?.aborted === true) throw closed();
   if (signal?.aborted === true) throw aborted(signal);
   if (server.listening) return;
-  throw new RollcallError('TIMEOUT', `the server did not listen within ${timeoutMs} ms`);
+  throw new RollcallError('TIMEOUT', `the server did not start listening within ${timeoutMs} ms`);
 }
 
 /** Resolves when the server starts listening or the deadline aborts. */
@@ -176,7 +176,7 @@ function listeningWithin(server: ServerLike, limit: AbortSignal): Promise<void> 
     };
     const onError = (cause: unknown): void => {
       stop();
-      reject(new RollcallError('INVALID_ARGUMENT', 'the server could not listen', { cause }));
+      reject(new RollcallError('INVALID_ARGUMENT', 'the server failed to listen', { cause }));
     };
     server.once('listening', done);
     server.once('error', onError);

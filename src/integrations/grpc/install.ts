@@ -81,7 +81,7 @@ export function installResolver(client: Client, options: ResolverOptions = {}): 
   checkNames('installResolver', options, NAMES);
   const { scheme = SCHEME, health = false, balancer, balancing } = options;
   const { pick = () => ({}), isFailure, onView = () => {} } = options;
-  if (!SCHEME_FORM.test(scheme)) throw new TypeError(`"${scheme}" is no scheme of a URI`);
+  if (!SCHEME_FORM.test(scheme)) throw new TypeError(`"${scheme}" is not a valid URI scheme`);
   const grpc = grpcJsOf(options.grpc ?? ours);
   const asked = health === true ? {} : health;
   const watchHealth = asked === false ? undefined : createHealthWatches(grpc, asked);
@@ -101,7 +101,7 @@ function wholeRoll(balancing: DiscoverOptions['balancing']): DiscoverOptions['ba
   const { subset = 0 } = balancing ?? {};
   if (subset === 0) return { ...balancing, subset };
   const problem =
-    'options balancing.subset and pick exclude each other: calls picked for by what they say may need any instance';
+    'options balancing.subset and pick are mutually exclusive, ' + 'because a pick based on call metadata may need any instance';
   throw new RollcallError('INVALID_ARGUMENT', problem);
 }
 
@@ -214,7 +214,7 @@ const NO_HOST = '[]';
 
 function serviceOf(target: Target): string {
   const path = target.path.startsWith(NO_HOST) ? target.path.slice(NO_HOST.length) : target.path;
-  if (path === '' || path.includes('/')) throw new Error(`"${path}" is not the name of a service`);
+  if (path === '' || path.includes('/')) throw new Error(`"${path}" is not a valid service name`);
   return path;
 }
 

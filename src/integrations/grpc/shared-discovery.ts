@@ -137,7 +137,7 @@ class ServiceRoll {
   }
 
   #onSilence(): void {
-    this.#show({ unavailable: `the instances of ${this.#service} are not known yet` });
+    this.#show({ unavailable: `the instance list of ${this.#service} has not been loaded yet` });
   }
 
   #show(finding: Finding): void {
@@ -188,11 +188,11 @@ function findingOf(
   const none = { unavailable: `no instance of ${service} is registered` };
   if (known === 0) return isConfirmed ? none : undefined;
   const up = set.instances.filter(isRoutable);
-  if (up.length === 0) return { unavailable: `none of ${known} instances of ${service} is UP` };
+  if (up.length === 0) return { unavailable: `none of the ${known} instances of ${service} is UP` };
   const instances = up.filter(isServing);
   if (instances.length === 0)
-    return { unavailable: `none of ${up.length} instances of ${service} reports SERVING` };
-  const note = `${instances.length} of ${known} instances of ${service}, the list is ${set.state}`;
+    return { unavailable: `none of the ${up.length} instances of ${service} reports SERVING` };
+  const note = `${instances.length} of ${known} instances of ${service} are usable; the list is ${set.state}`;
   const routed = route(up, splitOf(settings)).endpoints.filter(isServing);
   return { instances, routed, note };
 }
@@ -238,5 +238,5 @@ const NEEDED = [
 export function grpcJsOf(library: GrpcLibrary): GrpcJs {
   const missing = NEEDED.filter((name) => !(name in library.experimental));
   if (missing.length === 0) return library as GrpcJs;
-  throw new TypeError(`this grpc-js has no experimental.${missing.join(', no experimental.')}`);
+  throw new TypeError(`unsupported grpc-js version: missing experimental.${missing.join(', experimental.')}`);
 }

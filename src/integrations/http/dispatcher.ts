@@ -144,7 +144,7 @@ export class ServiceDispatcher extends Dispatcher {
     const source = this.#source;
     if (!isClient(source)) {
       if (source.service.toLowerCase() === name.toLowerCase()) return source;
-      throw new errors.InvalidArgumentError(`it is for ${source.service}, not for ${name}`);
+      throw new errors.InvalidArgumentError(`this dispatcher only serves ${source.service}, not ${name}`);
     }
     return source.discover(name);
   }

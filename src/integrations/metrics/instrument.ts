@@ -59,13 +59,13 @@ function check(discovery: unknown, options: InstrumentOptions | undefined): Inst
   checkNames('instrument', options, { registry: true, prefix: true });
   const { registry, prefix = PREFIX } = options ?? {};
   if (typeof (discovery as api.Discovery | undefined)?.watchCalls !== 'function') {
-    throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a view of a service');
+    throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a Discovery returned by client.discover()');
   }
   if (typeof registry?.registerMetric !== 'function') {
-    throw new RollcallError('INVALID_ARGUMENT', 'registry must be a Registry of prom-client');
+    throw new RollcallError('INVALID_ARGUMENT', 'registry must be a prom-client Registry');
   }
   if (typeof prefix !== 'string' || !PREFIX_PATTERN.test(prefix)) {
-    throw new RollcallError('INVALID_ARGUMENT', 'prefix must be letters, digits, _ and :');
+    throw new RollcallError('INVALID_ARGUMENT', 'prefix must contain only letters, digits, _ and :');
   }
   return { registry, prefix };
 }
@@ -100,7 +100,7 @@ class Registered {
     const missing = TABLE.filter((row) => !this.#has(row));
     const { service } = discovery;
     if (this.#open().some((view) => view.discovery.service === service)) {
-      const why = `a view of ${service} is instrumented already: give this one another prefix`;
+      const why = `a view of ${service} is already instrumented: use another prefix for this one`;
       throw new RollcallError('INVALID_ARGUMENT', why);
     }
     const view = new View(discovery);
@@ -139,7 +139,7 @@ class Registered {
     const name = this.#nameOf(row);
     if (this.#isOurs(name)) return true;
     if (this.#registry.getSingleMetric(name) === undefined) return false;
-    const why = `the registry has another metric named ${name}: set a prefix`;
+    const why = `the registry already has a metric named ${name}: set a different prefix`;
     throw new RollcallError('INVALID_ARGUMENT', why);
   }
 
@@ -227,40 +227,40 @@ export const TABLE: readonly Row[] = [
     name: 'requests_total',
     type: 'counter',
     label: 'result',
-    help: 'Requests to instances that have ended, retries among them.',
+    help: 'Completed requests to instances, including retries.',
     read: ({ tally }) => by('result', tally.requests),
   },
   {
     name: 'retries_total',
     type: 'counter',
-    help: 'Requests that were sent again, to another instance.',
+    help: 'Requests that were retried on another instance.',
     read: ({ tally }) => one(tally.retries),
   },
   {
     name: 'refused_total',
     type: 'counter',
     label: 'code',
-    help: 'Requests that found no instance to use.',
+    help: 'Requests that were rejected because no instance was available.',
     read: ({ tally }) => by('code', tally.refused),
   },
   {
     name: 'request_seconds',
     type: 'histogram',
     label: 'le',
-    help: 'Duration of requests, cancelled ones excluded.',
+    help: 'Request duration in seconds, excluding cancelled requests.',
     read: ({ tally }) => histogram(tally.times),
   },
   {
     name: 'health_events_total',
     type: 'counter',
     label: 'type',
-    help: 'Events of client-side health: ejections, changes of breakers, panic.',
+    help: 'Client-side health events: outlier ejections, circuit breaker transitions and panic mode.',
     read: ({ tally }) => by('type', tally.health),
   },
   {
     name: 'requests_active',
     type: 'gauge',
-    help: 'Requests under way.',
+    help: 'Requests in flight.',
     read: ({ description: { instances } }) =>
       one(instances.reduce((sum, { active }) => sum + active, 0)),
   },
@@ -284,7 +284,7 @@ export const TABLE: readonly Row[] = [
   {
     name: 'instances_ejected',
     type: 'gauge',
-    help: 'Instances ejected for their errors.',
+    help: 'Instances ejected by outlier detection.',
     read: ({ description: { instances } }) =>
       one(instances.filter(({ ejectedForMs }) => ejectedForMs > 0).length),
   },
@@ -292,34 +292,34 @@ export const TABLE: readonly Row[] = [
     name: 'instance_breakers',
     type: 'gauge',
     label: 'state',
-    help: 'Known instances by the state of their breaker.',
+    help: 'Known instances by circuit breaker state.',
     read: ({ description: { instances } }) => by('state', counted(BREAKERS, instances, 'breaker')),
   },
   {
     name: 'breaker',
     type: 'gauge',
     label: 'state',
-    help: 'The breaker of the service as a whole: 1 for the state it is in.',
+    help: 'State of the service-wide circuit breaker: 1 for the current state.',
     read: ({ description }) => by('state', { ...BREAKERS, [description.breaker]: 1 }),
   },
   {
     name: 'panic',
     type: 'gauge',
-    help: '1 while so few instances are healthy that all are used.',
+    help: '1 in panic mode, when so few instances are healthy that all are used.',
     read: ({ description: { isPanic } }) => one(isPanic ? 1 : 0),
   },
   {
     name: 'view_state',
     type: 'gauge',
     label: 'state',
-    help: 'How far the list can be trusted: 1 for the state it is in.',
+    help: 'Freshness of the instance list: 1 for the current state.',
     read: ({ description: { state } }) => by('state', { ...STATES, [state]: 1 }),
   },
   {
     name: 'list_age_seconds',
     type: 'gauge',
     aggregator: 'max',
-    help: 'Time since the list was last known to be current; 0 while it is LIVE.',
+    help: 'Seconds since the instance list was last known to be current; 0 while it is LIVE.',
     read: ({ description: { ageMs } }) => one(ageMs / 1000),
   },
 ];

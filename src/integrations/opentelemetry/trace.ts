@@ -37,7 +37,7 @@ type Call<T> = (instance: Instance, context: RunContext) => Promise<T>;
  */
 export function trace(discovery: Discovery, options: TraceOptions = {}): Discovery['run'] {
   if (typeof discovery?.run !== 'function') {
-    throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a view of a service');
+    throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a Discovery returned by client.discover()');
   }
   checkNames('trace', options, { tracer: true });
   const { tracer = api.getTracer('rollcall') } = options;

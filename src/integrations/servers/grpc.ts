@@ -28,7 +28,7 @@ export async function openGrpc(server: GrpcServerLike, options: ServeOptions): P
   // Add the health service before binding, because callers treat a server without it as always
   // healthy.
   const isOurs = await health.addTo(server);
-  if (!isOurs) guarded(options.logger).debug({}, 'the application answers grpc.health.v1 itself');
+  if (!isOurs) guarded(options.logger).debug({}, 'the application implements grpc.health.v1 itself');
   try {
     return grpcDoor(server, health, await boundPlace(server, options));
   } catch (error) {
@@ -61,7 +61,7 @@ async function boundPlace(server: GrpcServerLike, options: ServeOptions): Promis
 async function insecure(server: GrpcServerLike): Promise<object> {
   const { Server, ServerCredentials } = await import('@grpc/grpc-js');
   if (server instanceof Server) return ServerCredentials.createInsecure();
-  throw invalid('option credentials must be ServerCredentials of the grpc-js that made the server');
+  throw invalid('option credentials is required: pass ServerCredentials from the copy of grpc-js that created the server');
 }
 
 function bind(server: GrpcServerLike, at: string, credentials: object): Promise<number> {
@@ -211,7 +211,7 @@ class GrpcHealth {
   #check(name: string, done: sendUnaryData<Answer>): void {
     const status = this.#of(name);
     if (status === 'SERVICE_UNKNOWN')
-      done({ code: NOT_FOUND, details: `there is no service ${name}` });
+      done({ code: NOT_FOUND, details: `unknown service ${name}` });
     else done(null, { status });
   }
 

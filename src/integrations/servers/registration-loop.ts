@@ -65,7 +65,7 @@ export class Enrolment {
         this.#reject(error);
         throw error;
       }
-      this.#terms.log.warn({ error }, 'not registered yet: serving, and trying again');
+      this.#terms.log.warn({ error }, 'not registered yet: serving anyway and retrying');
       this.#asking = this.#goOn();
     }
   }
@@ -83,7 +83,7 @@ export class Enrolment {
     const registration = await this.#settled();
     await registration
       ?.setState('DRAINING', { timeoutMs: Math.min(timeoutMs, LEAVE_MS_MAX) })
-      .catch((error: unknown) => this.#terms.log.warn({ error }, 'callers could not be told'));
+      .catch((error: unknown) => this.#terms.log.warn({ error }, 'failed to mark the instance as DRAINING'));
     return registration;
   }
 
@@ -124,7 +124,7 @@ export class Enrolment {
         return await this.#attempt();
       } catch (error) {
         if (this.#isOver || isPassing(error)) continue;
-        this.#terms.log.error({ error }, 'registration refused: serving without it');
+        this.#terms.log.error({ error }, 'registration was rejected: serving without it');
         this.#reject(error);
         return;
       }
@@ -145,7 +145,7 @@ export class Enrolment {
         told = state;
       } catch (error) {
         if (this.#isOver) break;
-        this.#terms.log.warn({ error, state }, 'the cluster could not be told');
+        this.#terms.log.warn({ error, state }, 'failed to update the instance state');
         if (!isPassing(error)) break;
         await pause(systemTime, RETRY_BACKOFF.baseMs, this.#over.signal);
       }

@@ -78,28 +78,27 @@ async function openDoor(app: App, options: ServeOptions): Promise<ServerDoor> {
     return openHttp(createServer(app), options);
   if (can<HonoLike>(app, 'fetch', 'request')) return openHono(app, options);
   throw invalid(
-    'the first argument must be an Express, Fastify or Hono application, an http.Server, ' +
-      'an https.Server or a Server of @grpc/grpc-js',
+    'the app argument must be an Express, Fastify or Hono application, an http.Server, ' + 'an https.Server or a Server of @grpc/grpc-js',
   );
 }
 
 function checkOptions(options: ServeOptions): void {
   checkNames('serve', options, SERVE_NAMES);
   const { port = 0, boundPort = 1, host = '', health, healthFailures = 1 } = options;
-  check('port', isWhole(port, 0, PORT_MAX), `a port, 0 to ${PORT_MAX}`);
-  check('boundPort', isWhole(boundPort, 1, PORT_MAX), `a port, 1 to ${PORT_MAX}`);
+  check('port', isWhole(port, 0, PORT_MAX), `a port from 0 to ${PORT_MAX}`);
+  check('boundPort', isWhole(boundPort, 1, PORT_MAX), `a port from 1 to ${PORT_MAX}`);
   const isHost = typeof host === 'string' && !host.includes('/');
-  check('host', isHost, 'an address or a name: callers cannot reach a unix socket');
+  check('host', isHost, 'an IP address or a host name: callers cannot reach a unix socket');
   check('health', health === undefined || typeof health === 'function', 'a function');
-  check('healthFailures', isWhole(healthFailures, 1, TIMER_MS_MAX), 'a whole number from 1');
+  check('healthFailures', isWhole(healthFailures, 1, TIMER_MS_MAX), 'a positive integer');
   const { signals = [], healthNames = [] } = options;
   const areSignals = Array.isArray(signals) && signals.every(isSignal);
-  check('signals', signals === false || areSignals, 'signals that can be caught, or false');
-  check('healthNames', Array.isArray(healthNames), 'a list of names');
+  check('signals', signals === false || areSignals, 'an array of catchable signals, or false');
+  check('healthNames', Array.isArray(healthNames), 'an array of service names');
   const { healthIntervalMs = 1, drainWaitMs = 0, deadlineMs = 0 } = options;
-  check('healthIntervalMs', isWhole(healthIntervalMs, 1, TIMER_MS_MAX), 'milliseconds, from 1');
-  check('drainWaitMs', isWhole(drainWaitMs, 0, TIMER_MS_MAX), 'milliseconds, from 0');
-  check('deadlineMs', isWhole(deadlineMs, 0, TIMER_MS_MAX), 'milliseconds, from 0');
+  check('healthIntervalMs', isWhole(healthIntervalMs, 1, TIMER_MS_MAX), 'a positive integer (milliseconds)');
+  check('drainWaitMs', isWhole(drainWaitMs, 0, TIMER_MS_MAX), 'a non-negative integer (milliseconds)');
+  check('deadlineMs', isWhole(deadlineMs, 0, TIMER_MS_MAX), 'a non-negative integer (milliseconds)');
 }
 
 function check(option: string, isFit: boolean, wanted: string): void {
@@ -217,13 +216,13 @@ function checkNoOther(server: HttpServerLike, { port, host }: ServeOptions): voi
   const place = listeningPlace(server);
   const isOther = port !== undefined && port !== 0 && port !== place.port;
   if (isOther || (host !== undefined && host !== place.address))
-    throw invalid(`the server listens on ${place.address} port ${place.port} already`);
+    throw invalid(`the server is already listening on ${place.address} port ${place.port}`);
 }
 
 function listeningPlace(server: HttpServerLike): Place {
   const place = server.address();
   if (place === null || typeof place === 'string')
-    throw invalid('the server does not listen on a port: callers cannot reach a unix socket');
+    throw invalid('the server is not listening on a TCP port: callers cannot reach a unix socket');
   return { address: place.address, port: place.port };
 }
 

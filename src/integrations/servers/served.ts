@@ -224,7 +224,7 @@ export class HealthCheck {
     const isFit = answer.status === 'fulfilled' && answer.value === true;
     this.#failures = isFit ? 0 : this.#failures + 1;
     if (answer.status === 'rejected') trouble(answer.reason);
-    else if (!isFit) trouble(new Error('the check did not answer true'));
+    else if (!isFit) trouble(new Error('the health check did not return true'));
     const isDecided = isFit || this.#failures >= failures;
     if (!isDecided || isFit === this.#isUp) return;
     this.#isUp = isFit;

@@ -74,7 +74,7 @@ async function register(asked: Asked, backing: Backing, reach: Reach): Promise<A
   const { ttlMs, ...first } = registrationIn(bodyOf(await asked.text()), asked.address, reach);
   // Check the effective namespace, because a token can be bound to a namespace too.
   if (ownOf(first)!.probes !== undefined && rootFor(party) !== ROOT)
-    throw invalid('members make checks in the default namespace only: use a TTL check');
+    throw invalid('HTTP and TCP checks are supported only in the default namespace: use a TTL check');
   const said = again(first, await ownById(asked, backing, first.id));
   const address = said.address || placeOf(asked.address, backing.service);
   const stated = { ...said, address, state: stateNumber(said.state), takeover: true };

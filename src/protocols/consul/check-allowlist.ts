@@ -62,11 +62,11 @@ export function hostIn({ hostname }: URL): string {
 export function placeProblem(place: Place, reach: Reach): string | undefined {
   const said = place.http ?? place.tcp;
   const url = urlOf(place);
-  if (url === undefined) return `"${said}" is no place to check`;
+  if (url === undefined) return `"${said}" is not a valid check target`;
   if (place.http !== undefined && !/^https?:$/.test(url.protocol))
     return `HTTP must begin with http:// or https://, not "${said}"`;
   if (place.tcp !== undefined && url.port === '') return `TCP must be HOST:PORT, not "${said}"`;
   const host = hostIn(url);
   if (parseIp(host) === undefined || reach.has(host)) return undefined;
-  return `members may not go to ${host} for a check: name its network in their option --consul-checks`;
+  return `health checks to ${host} are not allowed: add its network to the members' --consul-checks option`;
 }

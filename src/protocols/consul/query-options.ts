@@ -24,7 +24,7 @@ export function partyOf({ query, identities }: Pick<Asked, 'query' | 'identities
   if (problem !== undefined) throw invalid(`ns: ${problem}`);
   const datacenter = query.get('dc') || DATACENTER;
   if (datacenter !== DATACENTER)
-    throw new RollcallError('UNAVAILABLE', `No path to datacenter: here is only ${DATACENTER}`);
+    throw new RollcallError('UNAVAILABLE', `No path to datacenter: the only datacenter is ${DATACENTER}`);
   return { identities, namespace };
 }
 
@@ -43,7 +43,7 @@ export function waitOf(query: URLSearchParams, random: number): Waiting | undefi
   const said = query.get('wait') ?? '';
   // Match Go's duration parser, which Consul uses: a number without a unit is invalid, except 0.
   const waitMs = /^\d+$/.test(said) && said !== '0' ? undefined : parseDuration(said || '0');
-  if (waitMs === undefined) throw invalid(`Invalid wait time "${said}": write 10s or 5m`);
+  if (waitMs === undefined) throw invalid(`Invalid wait time "${said}": use a duration such as 10s or 5m`);
   if (after === 0) return undefined;
   const wantedMs = Math.min(waitMs || WAIT_MS_DEFAULT, HTTP_WAIT_MS_MAX);
   return { after, waitMs: wantedMs * (1 + random * SPREAD) };
@@ -62,7 +62,7 @@ export interface Filter {
 export function filterOf(query: URLSearchParams): Filter {
   for (const name of ['filter', 'node-meta'])
     if (query.get(name))
-      throw invalid(`"${name}" is not known at this door: leave it out, and filter by "tag"`);
+      throw invalid(`"${name}" is not supported by the Consul API of Rollcall: remove it and filter by "tag"`);
   const wanted = query.getAll('tag').map((tag) => tag.toLowerCase());
   const passing = query.get('passing');
   const passingOnly = passing !== null && passing !== 'false' && passing !== '0';

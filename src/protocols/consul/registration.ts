@@ -37,13 +37,13 @@ export function bodyOf(text: string): Said {
 export function textIn(said: Said, name: string): string {
   const value = said.get(name.toLowerCase()) ?? '';
   if (typeof value === 'string') return value;
-  throw invalid(`${name} must be a text`);
+  throw invalid(`${name} must be a string`);
 }
 
 function listIn(said: Said, name: string): readonly unknown[] {
   const value = said.get(name.toLowerCase()) ?? [];
   if (Array.isArray(value)) return value;
-  throw invalid(`${name} must be a list`);
+  throw invalid(`${name} must be an array`);
 }
 
 /** The check interval when none is specified, as in Consul. */
@@ -76,7 +76,7 @@ export function registrationIn(said: Said, from: string, reach: Reach): Registra
   const name = textIn(said, 'Name');
   const id = textIn(said, 'ID') || name;
   const port = Number(said.get('port') ?? 0);
-  if (port === 0) throw invalid('Port must be said: callers here are told where to call');
+  if (port === 0) throw invalid('Port is required: clients need it to reach the service');
   const tags = listIn(said, 'Tags').map(String);
   const meta = metaIn(said);
   const problem = reservedNameProblem([...tags.map(tagName), ...Object.keys(meta)]);
@@ -137,9 +137,9 @@ function checksIn(said: Said, reach: Reach): Checks | undefined {
     const passing = checks.map((check) => check.isPassing);
     return { ttlMs: Math.min(...ttls), isPassing, ...(passing.length > 1 && { passing }) };
   }
-  if (ttls.length > 0) throw invalid('a service has either TTL checks or others, not both');
+  if (ttls.length > 0) throw invalid('a service can have either TTL checks or HTTP/TCP checks, not both');
   if (probes.length > CONSUL_PROBES_MAX)
-    throw invalid(`a service has at most ${CONSUL_PROBES_MAX} checks that members make`);
+    throw invalid(`a service can have at most ${CONSUL_PROBES_MAX} HTTP or TCP checks`);
   const longestMs = Math.max(...probes.map(({ everyMs }) => everyMs));
   const ttlMs = Math.max(CONSUL_EXAMINED_TTL_MS_MIN, LOOKS_PER_TTL * longestMs);
   const [goneAfterMs] = checks.flatMap((check) => check.goneAfterMs ?? []).sort((a, b) => a - b);
@@ -150,8 +150,7 @@ function checkFrom(check: Said, reach: Reach): Check {
   for (const name of CHECKS_OF_AGENTS)
     if (check.get(name.toLowerCase()))
       throw invalid(
-        `a check by ${name} would be made by an agent beside the service, and there is none here: ` +
-          'use a TTL check, and let the service say that it passes',
+        `${name} checks need a local Consul agent, which Rollcall does not have: ` + 'use a TTL check, and have the service report that it passes',
       );
   const status = isPassing(textIn(check, 'Status') || 'critical');
   if (textIn(check, 'HTTP') || textIn(check, 'TCP')) return probeFrom(check, status, reach);
@@ -165,8 +164,7 @@ function probeFrom(check: Said, isPassing: boolean, reach: Reach): Check {
   const [http, tcp] = [textIn(check, 'HTTP'), textIn(check, 'TCP')];
   if (reach.isNowhere)
     throw invalid(
-      'members make no HTTP or TCP checks until an operator names the networks where they may: ' +
-        'start them with --consul-checks 10.0.0.0/8, or use a TTL check, and let the service say that it passes',
+      'HTTP and TCP checks are disabled until an operator allows the networks to probe: ' + 'start the members with --consul-checks 10.0.0.0/8, or use a TTL check and have the service report that it passes',
     );
   const place = http ? { http } : { tcp };
   const problem = placeProblem(place, reach);
@@ -175,7 +173,7 @@ function probeFrom(check: Said, isPassing: boolean, reach: Reach): Check {
   const headers = check.get('header');
   const hasMore = Object.keys((headers ?? {}) as object).length > 0 || textIn(check, 'Body') !== '';
   if ((method !== '' && method !== 'GET') || hasMore)
-    throw invalid('members check by a plain GET: leave out Method, Header and Body');
+    throw invalid('HTTP checks support only a plain GET: remove Method, Header and Body');
   const everyMs = durationIn(check, 'Interval', CHECK_EVERY_MS);
   const goneAfterMs = durationIn(check, 'DeregisterCriticalServiceAfter', 0);
   return {

@@ -38,8 +38,7 @@ const ELSEWHERE: readonly GuestRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'
     answer: () => {
       throw new RollcallError(
         'UNIMPLEMENTED',
-        "this door has Consul's services, but neither its keys nor its sessions: for values and locks use ZooKeeper's protocol " +
-          '(--zookeeper), the SDK, or /api/v1/nodes at the HTTP port (docs/reference/http.md)',
+        "the Consul API of Rollcall supports services, but not the KV store or sessions: for values and locks use ZooKeeper's protocol " + '(--zookeeper), the SDK, or /api/v1/nodes on the HTTP port (docs/reference/http.md)',
       );
     },
   })),

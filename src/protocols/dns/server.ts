@@ -163,7 +163,7 @@ async function* questionsOf(socket: Socket): AsyncIterable<Buffer> {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     while (rest.length >= 2) {
       const length = rest.readUInt16BE(0);
-      if (length < HEADER_BYTES || length > QUESTION_BYTES_MAX) throw new Error('no question');
+      if (length < HEADER_BYTES || length > QUESTION_BYTES_MAX) throw new Error('invalid DNS query length');
       if (rest.length < 2 + length) break;
       yield rest.subarray(2, 2 + length);
       rest = rest.subarray(2 + length);

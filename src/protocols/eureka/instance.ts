@@ -166,12 +166,12 @@ export function isOutdated(instance: Instance, dirtyAt: number): boolean {
 export function registrationIn(app: string, said: Said) {
   const [hostName, ipAddr] = [textOf(said, 'hostName'), textOf(said, 'ipAddr')];
   const id = textOf(said, 'instanceId') || hostName || ipAddr;
-  if (id === '') throw invalid('"instanceId" or "hostName" must be said');
+  if (id === '') throw invalid('"instanceId" or "hostName" is required');
   const secure = portIn(said.securePort);
   const plain = portIn(said.port);
   const isSecure = secure.isOn && !plain.isOn;
   const { port } = isSecure ? secure : plain;
-  if (port === 0) throw invalid('"port" must be said, from 1 to 65535');
+  if (port === 0) throw invalid('"port" is required and must be from 1 to 65535');
   const { zone = '', ...metadata } = tagsIn(said.metadata);
   const { weight, tags } = weightIn(metadata);
   const kept = keptFrom(said, { hostName, ipAddr });

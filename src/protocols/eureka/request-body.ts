@@ -11,7 +11,7 @@ export type Said = Readonly<Record<string, unknown>>;
 export function textOf(said: Said, name: string): string {
   const value = said[name];
   if (value === undefined || value === null) return '';
-  if (typeof value === 'object') throw invalid(`"${name}" must be a text`);
+  if (typeof value === 'object') throw invalid(`"${name}" must be a string`);
   return String(value);
 }
 
@@ -26,7 +26,7 @@ export function instanceIn(text: string): Said {
   const said = text.trimStart().startsWith('<') ? fromXml(text) : fromJson(text);
   const { instance } = said;
   if (typeof instance === 'object' && instance !== null) return instance as Said;
-  throw invalid('the body must have an "instance"');
+  throw invalid('the request body must contain an "instance" object');
 }
 
 function fromJson(text: string): Said {
@@ -36,7 +36,7 @@ function fromJson(text: string): Said {
   } catch {
     // Reported below with a generic message, because the parser's error quotes part of the input.
   }
-  throw invalid('the body must be a JSON object, or XML');
+  throw invalid('the request body must be a JSON object or XML');
 }
 
 interface Element {
@@ -67,7 +67,7 @@ function fromXml(text: string): Said {
     open.at(-1)!.fields[name] = isText ? inner : { ...fields, ...(inner !== '' && { $: inner }) };
   });
   parser.on('error', () => {
-    throw invalid('the body is no XML that can be read');
+    throw invalid('the request body is not well-formed XML');
   });
   parser.write(text).close();
   return open[0]!.fields;

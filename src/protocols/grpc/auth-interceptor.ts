@@ -60,7 +60,7 @@ export function named(handler: AnyHandler, context: GrpcContext): AnyHandler {
 }
 
 const CROWDED =
-  'this member is nearly full, and you have the most connections: use fewer, or try another member';
+  'this member is near its connection limit and this client has the most connections: use fewer, or try another member';
 
 /**
  * Closes a stream when the token that opened it expires. The client then reconnects with a newer
@@ -69,7 +69,7 @@ const CROWDED =
 function endWith(expiresAt: number, call: AnyCall, { ports }: GrpcContext): void {
   let cancel: Cancel;
   const end = (): void => {
-    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has ended');
+    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has expired');
     call.emit('error', callStatus(error));
   };
   const wait = (): void => {
@@ -95,7 +95,7 @@ function endWhenReplaced(call: AnyCall, { bearers, pulse, ports, service }: Grpc
     if (access.era !== era) expiresAt = bearers.replacedAt(header);
     era = access.era;
     if (expiresAt > ports.wallMs()) return;
-    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream was replaced');
+    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream was rotated');
     call.turnOut(callStatus(error));
   });
   call.once('close', cancel);

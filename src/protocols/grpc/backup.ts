@@ -23,7 +23,7 @@ export function backup(context: GrpcContext, call: Call): RollcallError | undefi
   const problem = needProblem('admin', partyOf(call), context.service);
   if (problem !== undefined) return problem;
   if (context.backups.underWay >= BACKUPS_AT_ONCE_MAX)
-    return new RollcallError('OVERLOADED', 'this member gives out other backups now', {
+    return new RollcallError('OVERLOADED', 'too many backups are in progress on this member', {
       retryAfterMs: RETRY_AFTER_MS,
     });
   void give(context, call);
@@ -47,7 +47,7 @@ async function give(context: GrpcContext, call: Call): Promise<void> {
     let sent: Promise<void> | undefined;
     for await (const block of service.backup()) {
       await sent;
-      if (call.isOver) return finish(new RollcallError('ABORTED', 'the caller went away'));
+      if (call.isOver) return finish(new RollcallError('ABORTED', 'the client disconnected'));
       sent = taken(context, call, codec('BackupResponse').encode({ block: Buffer.from(block) }));
     }
     await sent;
@@ -66,7 +66,7 @@ async function give(context: GrpcContext, call: Call): Promise<void> {
  */
 function taken({ ports }: GrpcContext, call: Call, message: Buffer): Promise<void> {
   return new Promise((resolve) => {
-    const stalled = new RollcallError('TIMEOUT', 'the caller read nothing for too long');
+    const stalled = new RollcallError('TIMEOUT', 'the client stopped reading the backup for too long');
     const cancel = ports.after(BACKUP_STALL_MS, () => {
       call.emit('error', callStatus(stalled));
       // Do not wait for the call to close: a client that is not reading does not receive the error

@@ -107,7 +107,7 @@ function respondWith(
         const handler = Object.hasOwn(answering, name) ? answering[name] : undefined;
         if (handler === undefined) {
           const names = Object.keys(answering).join(', ');
-          return resolve(refusal(invalid(`members answer these for themselves: ${names}`)));
+          return resolve(refusal(invalid(`only these methods can be forwarded to a member: ${names}`)));
         }
         const method = services.Cluster[name as 'Status'];
         const call = {
@@ -140,7 +140,7 @@ function decoded(
   try {
     return method.requestDeserialize(Buffer.from(request));
   } catch (cause) {
-    throw invalid(`malformed request of ${name}: ${(cause as Error).message}`);
+    throw invalid(`malformed ${name} request: ${(cause as Error).message}`);
   }
 }
 

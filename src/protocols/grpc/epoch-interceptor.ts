@@ -52,7 +52,7 @@ export class ToldHistory {
     const meant = call.header(HISTORY_HEADER);
     // A client that does not know the epoch yet may send an empty header.
     if (meant === undefined || meant === '' || meant === this.#token) return undefined;
-    const text = `this cluster was replaced or restored (history ${this.#token}, expected ${meant}): start again`;
+    const text = `this cluster was replaced or restored (cluster epoch ${this.#token}, expected ${meant}): restart the client`;
     return new RollcallError('WRONG_CLUSTER', text);
   }
 

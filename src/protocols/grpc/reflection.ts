@@ -56,7 +56,7 @@ export function reflectionServices(): readonly Reflection[] {
 const UNREAD_ANSWERS_MAX = 256;
 const UNREAD = new RollcallError(
   'OVERLOADED',
-  'too many answers wait for callers that do not read them',
+  'too many responses are buffered for clients that are not reading them',
 );
 let unread = 0;
 

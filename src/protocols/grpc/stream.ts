@@ -103,7 +103,7 @@ export class SessionStream extends AttachedCall {
   #receive(frame: wire.StreamRequest | Malformed): void {
     if (frame instanceof Malformed) return this.fail(frame.error);
     if (!this.#isRead(frame))
-      return this.fail(new RollcallError('OVERLOADED', 'nobody reads answers'));
+      return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
     const requests: Request[] = [];
     const openBefore = this.#open.size;
     const now = this.context.ports.nowMs();
@@ -172,7 +172,7 @@ export class SessionStream extends AttachedCall {
   #roomProblem(id: number): RollcallError | undefined {
     if (this.#open.size >= ATTACHMENT_REQUESTS_MAX) return tooManyCalls();
     if (!this.#open.has(id)) return undefined;
-    return new RollcallError('PROTOCOL', `id ${id} is used by another open request`);
+    return new RollcallError('PROTOCOL', `id ${id} is already used by a pending request`);
   }
 
   #add(delivery: Delivery, now: number): void {
@@ -270,7 +270,7 @@ export class AckBound {
 
   #problem(): RollcallError | undefined {
     if (!this.#isAttached || this.#acked <= this.#seq + 1) return undefined;
-    const text = `results below seq ${this.#acked} are acknowledged, and ${this.#seq} was the last`;
+    const text = `the client acknowledged results below seq ${this.#acked}, but the last seq was ${this.#seq}`;
     return new RollcallError('PROTOCOL', text);
   }
 }
@@ -342,7 +342,7 @@ const byName = new Map<string | undefined, Streamed>(
 
 const UNKNOWN: Streamed = {
   name: 'Stream/none',
-  ask: () => invalid('the operation is missing, or of a newer version than this member'),
+  ask: () => invalid('the operation is missing, or needs a newer version than this member runs'),
 };
 
 export function streamed(name: wire.StreamOperation['operation']): Streamed {

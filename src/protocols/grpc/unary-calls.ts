@@ -265,7 +265,7 @@ function fail(reply: AnyReply, error: RollcallError, position = 0): string {
   return error.code;
 }
 
-export const tooManyCalls = () => overloaded('too many calls are open at this member');
+export const tooManyCalls = () => overloaded('too many calls are in flight on this member');
 
 type Handler = (call: ServerCall, reply: AnyReply) => void;
 

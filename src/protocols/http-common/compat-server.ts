@@ -150,7 +150,7 @@ class Desk {
     this.#turns = new Turns(ports, service.connections.unread);
     for (const route of api.routes) this.app.on(route.verb, route.path, this.#answering(route));
     this.app.notFound((c) => {
-      const text = `this door has no ${c.req.method} ${c.req.path}: see its document for what it has`;
+      const text = `${c.req.method} ${c.req.path} is not supported by Rollcall's ${api.name} compatibility API; see docs/compatibility/${api.name}.md`;
       return this.#send(c, api.refuse(new RollcallError('UNIMPLEMENTED', text)));
     });
     this.app.onError((error, c) => {
@@ -288,5 +288,5 @@ class Desk {
  */
 function refusePages({ method, headers }: IncomingMessage): void {
   if (method === 'GET' || headers.origin === undefined) return;
-  throw new RollcallError('DENIED', 'pages of web sites may change nothing here');
+  throw new RollcallError('DENIED', 'write requests from web pages are not allowed on this port');
 }

@@ -43,7 +43,7 @@ export class HostCheck {
     const { logger, time } = this.#deps;
     const refusal = { peer: originOf(socket), reason: problem };
     if (this.#refusals.isNews(refusal, time.nowMs()))
-      logger.warn({ event: 'client.refused', ...refusal }, `refused a client: ${problem}`);
+      logger.warn({ event: 'client.refused', ...refusal }, `rejected a client: ${problem}`);
     return new RollcallError('DENIED', problem, { reason: 'HOST_NOT_ALLOWED' });
   }
 

@@ -51,7 +51,7 @@ export class Turns {
     await this.wait(bytes);
     if (bytes <= this.#unread.share) return;
     const text =
-      'the clients of this member read too slowly, and it has no room left: ask another one';
+      'the send buffer of this member is full because clients read too slowly: try another member';
     throw overloaded(text);
   }
 
@@ -84,7 +84,7 @@ export class Waiters {
     const holder = holderOf(identities);
     const shared = { limit: HTTP_WAITING_MAX, used: this.#count, own: this.#held.of(holder) };
     if (!mayHaveMore(shared, () => false)) {
-      const text = `${this.#count} callers wait for changes at this member, ${shared.own} of them like this one: ask another member`;
+      const text = `${this.#count} requests are waiting for changes on this member, ${shared.own} of them from this client: try another member`;
       throw overloaded(text);
     }
     this.#count++;
@@ -150,14 +150,14 @@ export async function readBody(
       bytes += chunk.length;
       bodies.used += chunk.length;
       if (bytes > bytesMax)
-        throw new RollcallError('TOO_LARGE', `the body must have at most ${bytesMax / 1024} KiB`);
+        throw new RollcallError('TOO_LARGE', `the request body must be at most ${bytesMax / 1024} KiB`);
       if (bytes > bodies.share)
-        throw overloaded('clients send this member too much at once: ask another one');
+        throw overloaded('this member is receiving too much request data at once: try another member');
       chunks.push(chunk);
     }
   } catch (error) {
     // The client aborted the request, or it timed out.
-    throw isRollcallError(error) ? error : invalid('the body broke off before all of it had come');
+    throw isRollcallError(error) ? error : invalid('the request body was interrupted before it was complete');
   } finally {
     bodies.used -= bytes;
   }

@@ -66,7 +66,7 @@ function otherVerb(path: string): Handler<Exchange> {
   const verbs = ROUTES.flatMap((route) => (route.path === path ? route.verb : [])).join(', ');
   return (c) => {
     c.header('allow', verbs);
-    const text = `there is no ${c.req.method} at this address, only ${verbs}`;
+    const text = `method ${c.req.method} is not allowed for this path; use ${verbs}`;
     return problem(c, new RollcallError('UNIMPLEMENTED', text), 405);
   };
 }
@@ -112,5 +112,5 @@ function placeProblem(
   const isOpen = verb === 'GET' && isPrivate !== true;
   if (isOpen || c.get('visitor').isHere) return undefined;
   if (context.service.status().accessMode === 'enforce') return undefined;
-  return onlyHere(verb === 'GET' ? 'shows values' : 'takes changes');
+  return onlyHere(verb === 'GET' ? 'returns node values' : 'accepts writes');
 }

@@ -129,7 +129,7 @@ export class Visitors {
  * enforced.
  */
 export function onlyHere(what: string): RollcallError {
-  const text = `until access rules are enforced, this port ${what} only on the member's own machine: ask there, or by gRPC, or see \`rollcall access\``;
+  const text = `until access rules are enforced, this port ${what} only for clients on the member's own machine: send the request from there, use gRPC, or see \`rollcall access\``;
   return new RollcallError('DENIED', text);
 }
 

@@ -61,7 +61,7 @@ export interface StreamParts {
  * again.
  */
 function askAgain(): RollcallError {
-  return new RollcallError('UNAVAILABLE', 'the rules of access have changed, or a token has ended');
+  return new RollcallError('UNAVAILABLE', 'the access rules have changed or the token has expired');
 }
 
 export class EventStream {
@@ -241,7 +241,7 @@ export class EventStream {
     const hasEnded = this.#expiresAt > 0 && this.#expiresAt <= ports.wallMs();
     if (this.#session?.touch() === false)
       return this.fail(
-        new RollcallError('UNAUTHENTICATED', 'the session has ended: sign in again'),
+        new RollcallError('UNAUTHENTICATED', 'the session has expired: sign in again'),
       );
     if (hasEnded || access.era !== this.#era) return this.fail(askAgain());
     if (!this.#isFull) return this.write(`${this.#place}: alive\n\n`);

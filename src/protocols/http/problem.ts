@@ -40,25 +40,25 @@ const STATUS: Partial<Record<ErrorCode, Status>> = {
   UNIMPLEMENTED: 501,
 };
 
-const AGAIN = 'ask again in a moment, or another member';
+const AGAIN = 'retry in a moment, or try another member';
 const ALLOW_HOST = 'see "Host names" in docs/operations/access-control.md';
 /** Hints on what to do next, for errors whose message does not include one. */
 const REMEDIES: Partial<Record<ErrorCode, string>> = {
-  INVALID_ARGUMENT: 'see what there is in /api/v1/openapi.json',
-  TOO_LARGE: 'send less, or keep the data elsewhere and its place here',
-  NO_NODE: 'see what is there: /api/v1/services, /api/v1/nodes?list=true',
+  INVALID_ARGUMENT: 'see the API description at /api/v1/openapi.json',
+  TOO_LARGE: 'send less data, or store it elsewhere and keep a reference to it here',
+  NO_NODE: 'list what exists: /api/v1/services, /api/v1/nodes?list=true',
   NO_PARENT: 'create its parent first, or add ?parents=true',
-  NODE_EXISTS: 'read it, and write over that with if-match',
-  BAD_VERSION: 'somebody has changed it: read it again, then decide',
+  NODE_EXISTS: 'read the node, then overwrite it with if-match',
+  BAD_VERSION: 'the node was modified concurrently: read it again before retrying',
   NOT_EMPTY: 'delete its children first, or add ?recursive=true',
   NO_INSTANCE: 'see /api/v1/services/NAME, and /api/v1/services/NAME/why',
-  ID_IN_USE: 'give this server an id of its own, or take the place with "takeover": true',
-  DENIED: 'ask an admin for a role that may do it: see `rollcall access`',
-  UNAUTHENTICATED: 'show a token that is good here: authorization: Bearer rct_…',
+  ID_IN_USE: 'give this instance a unique id, or replace the existing one with "takeover": true',
+  DENIED: 'ask an admin for a role with this permission: see `rollcall access`',
+  UNAUTHENTICATED: 'send a valid token: authorization: Bearer rct_…',
   SESSION_EXPIRED: 'see /api/v1/sessions',
-  QUOTA_EXCEEDED: 'delete what is not needed, or raise the quota with `rollcall tree quota`',
-  WRONG_CLUSTER: 'start again, without the revisions that you know',
-  INTERNAL: 'this is a bug: report it with the log of the member',
+  QUOTA_EXCEEDED: 'delete unneeded nodes, or raise the quota with `rollcall tree quota`',
+  WRONG_CLUSTER: 'discard the revisions you have and start again',
+  INTERNAL: "this is a bug: please report it with the member's log",
 };
 
 export interface Problem {

@@ -130,13 +130,13 @@ function letIn(
  */
 function guide(c: Context): string {
   const at = addressIn(c.req.url);
-  return `This is a member of a Rollcall cluster: it knows who is there. Ask it:
+  return `This is a member of a Rollcall service discovery cluster. Try:
 
 curl ${at}/api/v1/services            all services and their health
 curl ${at}/api/v1/services/NAME       one service and its instances
-curl ${at}/api/v1/services/NAME/pick  one that is UP
-curl ${at}/api/v1                     everything for programs
-curl -X PUT '${at}/api/v1/services/NAME/instances/ID?ttl=15s' -d '{"port": 8080}'  registers a server
+curl ${at}/api/v1/services/NAME/pick  one instance that is UP
+curl ${at}/api/v1                     all routes of the REST API
+curl -X PUT '${at}/api/v1/services/NAME/instances/ID?ttl=15s' -d '{"port": 8080}'  registers an instance
 
 ${at}/ui/ is for browsers, /metrics for Prometheus, /livez and /readyz are for probes.
 `;
@@ -158,7 +158,7 @@ export function createRoutes(
   app.get('/readyz', (c) => {
     const { hasQuorum, isQuarantined, isCorrupt } = service.status();
     if (isQuarantined) return c.text('in quarantine\n', 503);
-    if (isCorrupt) return c.text('the members hold different states\n', 503);
+    if (isCorrupt) return c.text('the state of the members has diverged\n', 503);
     return hasQuorum ? c.text('ok\n') : c.text('no quorum\n', 503);
   });
   app.get('/', (c) => {
@@ -182,7 +182,7 @@ export function createRoutes(
   });
   app.route('/api/v1', api.routes);
   const closeViews = serveViews(app, api.parts);
-  app.notFound((c) => problem(c, new RollcallError('NO_NODE', `there is no ${c.req.path}`)));
+  app.notFound((c) => problem(c, new RollcallError('NO_NODE', `${c.req.path} not found`)));
   return {
     app,
     close: () => {
@@ -197,7 +197,7 @@ export function createRoutes(
  * delete a different path.
  */
 const DOTS = /^[^?]*\/(\.|%2e){1,2}([/?]|$)/i;
-const NO_DOTS = 'a name in the address must not be "." or ".."';
+const NO_DOTS = 'a URL path segment must not be "." or ".."';
 
 /** Creates the middleware that authenticates and admits every request other than health probes. */
 function letting(
@@ -249,7 +249,7 @@ function refusal(c: Context, error: RollcallError): Response {
   return c.text(text, 401, { 'www-authenticate': 'Bearer realm="rollcall_metrics"' });
 }
 
-const HOW = 'show a token, as "authorization: Bearer rct_…", of a role that may "read *"';
+const HOW = 'send a token whose role has "read *", as "authorization: Bearer rct_…"';
 
 /**
  * Returns an error unless the client may read `*`. Metrics require this because they name every
@@ -262,7 +262,7 @@ function readerProblem(
   const why = access.problem(identities, 'read', SERVICES_ROOT);
   if (why === undefined) return undefined;
   const code = hasProof ? 'DENIED' : 'UNAUTHENTICATED';
-  return new RollcallError(code, `not permitted: ${why}: ${HOW}`);
+  return new RollcallError(code, `permission denied: ${why}: ${HOW}`);
 }
 
 async function listen(server: Server, at: string): Promise<string> {

@@ -50,7 +50,7 @@ export class ZooKeeperDoor {
       connections,
       enabled: this.#enabled,
       writer: new ReplyWriter(),
-      fault: faultsTo(logger, 'a ZooKeeper connection ended by an internal error'),
+      fault: faultsTo(logger, 'a ZooKeeper connection was closed by an internal error'),
     };
   }
 

@@ -310,7 +310,7 @@ export class Conversation {
 
   #answered(delivery: Answered, nowMs: number): void {
     const open = this.#open.shift();
-    assert(open?.id === delivery.id, 'answers come in the order of the requests');
+    assert(open?.id === delivery.id, 'responses must arrive in request order');
     this.tellEvents();
     if (delivery.type !== 'failure') this.#zxid = delivery.revision;
     const { request, bytes, startedMs } = open;

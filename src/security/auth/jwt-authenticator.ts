@@ -72,7 +72,7 @@ const ALGORITHMS = [
   'Ed25519',
 ];
 
-const UNPROVEN = 'no issuer that this cluster trusts has signed this JWT for it';
+const UNPROVEN = 'this JWT was not signed for this cluster by a trusted issuer';
 /**
  * Maximum number of characters of a JWT claim to quote in an error. A header can contain thousands.
  */
@@ -106,7 +106,7 @@ export class JwtBearers {
     const underWay = this.#underWay.get(hash);
     if (underWay !== undefined) return underWay;
     if (this.#underWay.size >= JWT_CHECKS_MAX)
-      return new RollcallError('OVERLOADED', 'too many new tokens at once: try again');
+      return new RollcallError('OVERLOADED', 'too many JWT verifications in progress: try again');
     const check = this.#check({ token, hash }).finally(() => this.#underWay.delete(hash));
     this.#underWay.set(hash, check);
     return check;
@@ -132,7 +132,7 @@ export class JwtBearers {
     // No keys are cached yet, or the issuer has rotated to a new key.
     const keys = await source.renew();
     if (keys instanceof RollcallError) return keys;
-    const unknown = `${issuer.rule.issuer} has no key such as it is signed with`;
+    const unknown = `${issuer.rule.issuer} has no key that matches the token's signature`;
     return (
       (await this.#verify(shown, issuer, keys)) ?? unproven(unknown, await claimsOf(shown.token))
     );
@@ -159,7 +159,7 @@ export class JwtBearers {
     const audiences = [aud].flat();
     for (const [name, rule] of this.#ports.access.issuers)
       if (rule.issuer === iss && audiences.includes(rule.audience)) return { name, rule };
-    const why = `no issuer "${iss}" is trusted here for tokens to "${audiences.join('", "')}": see \`rollcall access issuer\``;
+    const why = `issuer "${iss}" is not trusted for audience "${audiences.join('", "')}": see \`rollcall access issuer\``;
     return unproven(why, { iss, aud });
   }
 
@@ -195,7 +195,7 @@ export class JwtBearers {
       const isSigned =
         error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed;
       return isSigned
-        ? refused(`the JWT is not accepted here: ${message}`)
+        ? refused(`the JWT was rejected: ${message}`)
         : unproven(message, await claimsOf(token));
     }
   }
@@ -241,7 +241,7 @@ async function claimsOf(token: string): Promise<JWTPayload | undefined> {
 function bearerOf(issuer: string, { sub, exp }: JWTPayload): Checked {
   const identity = `jwt:${issuer}:${sub}`;
   if (typeof sub !== 'string' || sub === '' || CONTROL.test(sub))
-    return refused('the JWT has a subject (sub) that is no name');
+    return refused('the JWT subject (sub) is not a valid name');
   const problem = textProblem('the subject (sub)', identity);
   return problem === undefined
     ? { identity, expiresAt: exp! * 1000 + JWT_LEEWAY_MS }
@@ -255,7 +255,7 @@ function refused(text: string): RollcallError {
 function noToken(text: string): string {
   return text.startsWith('rct_')
     ? 'this token (rct_…) is incomplete or mistyped'
-    : 'this is neither a token of Rollcall (rct_…) nor a JWT';
+    : 'this is neither a Rollcall token (rct_…) nor a JWT';
 }
 
 /**
@@ -264,8 +264,8 @@ function noToken(text: string): string {
  * `reason` is only logged.
  */
 function unproven(why: string, { iss, aud = [] }: JWTPayload = {}): RollcallError {
-  const said = `it names the issuer ${quoted(iss)} and the audience ${quoted([aud].flat().join(', '))}`;
-  const text = `${UNPROVEN}: ${said}; the log of the member says what is wrong`;
+  const said = `its issuer is ${quoted(iss)} and its audience is ${quoted([aud].flat().join(', '))}`;
+  const text = `${UNPROVEN}: ${said}; see the member's log for details`;
   return new RollcallError('UNAUTHENTICATED', text, { cause: new Error(why) });
 }
 
@@ -349,9 +349,9 @@ class IssuerKeys {
    */
   #unavailable(retryAfterMs: number): RollcallError {
     const { issuer, keys } = this.#rule;
-    const why = this.#problem ?? 'they were read a moment ago, and this one was not among them';
-    const told = keys === '' ? why : why.replaceAll(keys, 'the URL of its keys');
-    const text = `the key of this token cannot be read from ${issuer} now: ${told}`;
+    const why = this.#problem ?? 'the keys were fetched a moment ago and did not include this one';
+    const told = keys === '' ? why : why.replaceAll(keys, 'its JWKS URL');
+    const text = `cannot fetch the token's signing key from ${issuer} right now: ${told}`;
     return new RollcallError('UNAVAILABLE', text, {
       retryAfterMs,
       reason: 'ISSUER_KEYS_UNAVAILABLE',
@@ -362,9 +362,9 @@ class IssuerKeys {
     const { issuer } = this.#rule;
     const what = { event: 'access.issuer_keys_failed' as const, issuer, error: problem };
     if (problem !== undefined && problem !== this.#problem)
-      this.#ports.logger.warn(what, 'the keys of an issuer cannot be read: those known stay good');
+      this.#ports.logger.warn(what, 'failed to fetch the keys of a JWT issuer; cached keys remain valid');
     else if (problem === undefined && this.#problem !== undefined)
-      this.#ports.logger.info(what, 'the keys of an issuer are read again');
+      this.#ports.logger.info(what, 'the keys of a JWT issuer can be fetched again');
     this.#problem = problem;
   }
 }
@@ -374,7 +374,7 @@ async function readKeys({ issuer, keys }: IssuerRule): Promise<string> {
   if (keys !== '') return read(keys, signal);
   const place = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
   const found = JSON.parse(await read(place, signal));
-  if (found?.issuer !== issuer) throw new Error(`${place} is of another issuer: ${found?.issuer}`);
+  if (found?.issuer !== issuer) throw new Error(`${place} describes a different issuer: ${found?.issuer}`);
   return read(String(found.jwks_uri), signal);
 }
 
@@ -386,16 +386,16 @@ async function read(url: string, signal: AbortSignal): Promise<string> {
   let bytes = 0;
   for await (const piece of response.body ?? []) {
     bytes += piece.length;
-    if (bytes > JWKS_BYTES_MAX) throw new Error(`${url} answers more than ${JWKS_BYTES_MAX} bytes`);
+    if (bytes > JWKS_BYTES_MAX) throw new Error(`${url} returned more than ${JWKS_BYTES_MAX} bytes`);
     pieces.push(piece);
   }
-  if (!response.ok) throw new Error(`${url} answers with status ${response.status}`);
+  if (!response.ok) throw new Error(`${url} returned HTTP status ${response.status}`);
   return Buffer.concat(pieces).toString();
 }
 
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (error.name === 'TimeoutError') return `no answer in ${JWKS_FETCH_MS_MAX} ms`;
+  if (error.name === 'TimeoutError') return `timed out after ${JWKS_FETCH_MS_MAX} ms`;
   const cause = error.cause as NodeJS.ErrnoException | undefined;
   return cause?.code ?? cause?.message ?? error.message;
 }

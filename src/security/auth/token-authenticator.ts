@@ -81,9 +81,9 @@ const PROBLEM_SHOWN_MAX = 500;
  * Used for both an unknown token name and a wrong secret, so that the message does not reveal which
  * names exist.
  */
-const UNKNOWN = 'this token is not known here: it was revoked, or belongs to another cluster';
+const UNKNOWN = 'unknown token: it was revoked, or belongs to another cluster';
 const OWNER_ELSEWHERE =
-  'the token in a data directory works only on the machine of its member, and changes with each start: read the file again';
+  "the owner token in a data directory is valid only on the member's machine " + 'and changes on every restart: read the file again';
 
 export class Bearers {
   readonly #terms: BearerTerms;
@@ -153,7 +153,7 @@ export class Bearers {
     if (!isCurrent && !isFormer) return refused(UNKNOWN);
     const { expiresAt } = isCurrent ? known! : known!.former!;
     if (expiresAt > 0 && expiresAt <= ports.wallMs()) {
-      const text = `token ${name} ended ${new Date(expiresAt).toISOString()}: make another`;
+      const text = `token ${name} expired at ${new Date(expiresAt).toISOString()}: create a new one`;
       return new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
     }
     return { identity: `token:${name}`, expiresAt };
@@ -169,7 +169,7 @@ export class Bearers {
     if (this.#refusals.isNews({ peer: `${address}:`, reason: problem }, nowMs))
       logger.warn(
         { event: 'access.login_failed', peer: address, reason: problem },
-        'refused a caller',
+        'client authentication failed',
       );
     const waitMs = this.#patience.failed([`from ${address}`, what], nowMs) - (nowMs - fromMs);
     return waitMs <= 0

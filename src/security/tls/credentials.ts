@@ -70,12 +70,12 @@ export async function readText(path: string): Promise<string> {
     const found = await stat(path);
     if (!found.isFile()) throw invalid(`${path} is not a file`);
     if (found.size > CREDENTIAL_FILE_BYTES_MAX)
-      throw invalid(`${path} has ${found.size} bytes: this is no file of certificates`);
+      throw invalid(`${path} is too large for a certificate or key file: ${found.size} bytes`);
     return await readFile(path, 'utf8');
   } catch (error) {
     if (isRollcallError(error)) throw error;
     const { code, message } = error as NodeJS.ErrnoException;
-    throw invalid(code === 'ENOENT' ? `${path} is not there` : message);
+    throw invalid(code === 'ENOENT' ? `${path} does not exist` : message);
   }
 }
 
@@ -123,13 +123,13 @@ export function pairIn(texts: Pick<CredentialFiles, 'cert' | 'key'>, files: type
 function keyIn(text: string, path: string): KeyObject {
   const [block, kind] = KEY.exec(text) ?? [];
   if (block === undefined)
-    throw invalid(`${path} holds no key: it must be PEM, -----BEGIN PRIVATE KEY-----`);
+    throw invalid(`${path} contains no private key: expected PEM, -----BEGIN PRIVATE KEY-----`);
   if (kind === 'ENCRYPTED ' || block.includes('Proc-Type: 4,ENCRYPTED'))
-    throw invalid(`${path} is locked by a passphrase: unlock it with \`openssl pkey\``);
+    throw invalid(`${path} is encrypted with a passphrase: decrypt it with \`openssl pkey\``);
   try {
     return createPrivateKey(block);
   } catch {
-    throw invalid(`${path}: the key is damaged`);
+    throw invalid(`${path}: the private key is corrupt`);
   }
 }
 
@@ -142,8 +142,8 @@ function checkFit(
   if (place === 0) return;
   throw invalid(
     place > 0
-      ? `${files.cert}: the certificate of the key is number ${place + 1}: put it first`
-      : `${files.key} is not the key of ${files.cert}: take both from the same renewal`,
+      ? `${files.cert}: the private key matches certificate ${place + 1} of the chain: put that certificate first`
+      : `private key ${files.key} does not match ${files.cert}: use both files from the same renewal`,
   );
 }
 
@@ -151,7 +151,7 @@ function checkMember(own: X509Certificate, path: string, member: MemberIdentity)
   const identities = identitiesOf(own.subjectAltName);
   if (!proves(identities, member)) {
     const found = identities.map(memberUri).join(', ') || 'no member';
-    throw invalid(`${path} is a certificate of ${found}: it must name ${memberUri(member)}`);
+    throw invalid(`${path} is a certificate for ${found}: it must name ${memberUri(member)}`);
   }
   throwProblem(path, purposeProblem(own));
 }
@@ -163,7 +163,7 @@ function checkMember(own: X509Certificate, path: string, member: MemberIdentity)
 function checkAuthorities(all: readonly X509Certificate[], path: string, now: number): void {
   const other = all.find(({ ca }) => !ca);
   if (other !== undefined)
-    throw invalid(`${path}: ${subjectOf(other)} is not a CA: put only certificates of CAs there`);
+    throw invalid(`${path}: ${subjectOf(other)} is not a CA: this file must contain only CA certificates`);
   const problems = all.map((authority) => datesProblem(authority, now));
   if (!problems.includes(undefined)) throwProblem(path, problems[0]);
 }
@@ -186,8 +186,7 @@ function checkTrusted(
     last = between.find(isSigner) ?? last;
   }
   throw invalid(
-    `${cert} is signed by no CA of ${ca}: others with that file would refuse this member. While a CA is replaced, both ` +
-      'stand there',
+    `${cert} is not signed by any CA in ${ca}: peers with the same CA file would reject this member. ` + 'During CA rotation, the file must contain both the old and the new CA',
   );
 }
 
@@ -203,7 +202,7 @@ function checkUse(pem: CredentialFiles, files: CredentialFiles): void {
   try {
     createSecureContext({ ...pem });
   } catch (error) {
-    throw invalid(`OpenSSL refuses ${files.cert} or ${files.ca}: ${(error as Error).message}`);
+    throw invalid(`OpenSSL rejected ${files.cert} or ${files.ca}: ${(error as Error).message}`);
   }
 }
 
@@ -232,11 +231,11 @@ export function certificatesIn(
     try {
       return new X509Certificate(block);
     } catch {
-      throw invalid(`${path}: certificate ${i + 1} of ${blocks.length} is damaged`);
+      throw invalid(`${path}: certificate ${i + 1} of ${blocks.length} is corrupt`);
     }
   });
   if (first !== undefined) return [first, ...others];
-  throw invalid(`${path} holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----`);
+  throw invalid(`${path} contains no certificate: expected PEM, -----BEGIN CERTIFICATE-----`);
 }
 
 /**
@@ -244,9 +243,9 @@ export function certificatesIn(
  * since the Unix epoch).
  */
 export function datesProblem({ validFrom, validTo }: X509Certificate, now: number) {
-  if (Date.parse(validTo) <= now) return `it ended on ${validTo}: make a new one`;
+  if (Date.parse(validTo) <= now) return `the certificate expired on ${validTo}: create a new one`;
   if (Date.parse(validFrom) <= now) return undefined;
-  return `it begins on ${validFrom}: look at the clock of this machine`;
+  return `the certificate is not valid until ${validFrom}: check this machine's clock`;
 }
 
 /**
@@ -256,7 +255,7 @@ export function datesProblem({ validFrom, validTo }: X509Certificate, now: numbe
 export function purposeProblem({ keyUsage }: X509Certificate): string | undefined {
   const missing = PURPOSES.filter(([id]) => keyUsage?.includes(id) === false);
   if (missing.length === 0) return undefined;
-  return `its extended key usage lacks ${missing.map(([, name]) => name).join(' and ')}`;
+  return `the certificate's extended key usage lacks ${missing.map(([, name]) => name).join(' and ')}`;
 }
 
 /** Formats the certificate's subject on a single line. */

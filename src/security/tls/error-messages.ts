@@ -16,7 +16,7 @@ export interface ShownCertificate {
 
 /** Formats an error message. `peer` names the other side, for example "r2:8656". */
 type Sentence = (who: string, shown: ShownCertificate) => string;
-type Row = readonly [seen: RegExp, say: Sentence];
+type Row = readonly [pattern: RegExp, format: Sentence];
 
 /** Patterns for certificate errors, covering the wording of each TLS library. */
 const ENDED = /CERT_HAS_EXPIRED|certificate has expired|validity check failed/i;
@@ -34,32 +34,30 @@ const OTHER_PROTOCOL = /no.application.protocol/i;
 const NOT_SHOWN = /certificate.required|alert handshake failure|Endpoint read failed/i;
 
 /** Lists every required key usage, because OpenSSL does not report which one is missing. */
-const PURPOSE = 'must be for serverAuth and clientAuth, with the key usage digitalSignature';
+const PURPOSE = 'must allow serverAuth and clientAuth, with the key usage digitalSignature';
 
 /** Messages for errors in the peer's certificate, for both inbound and outbound connections. */
 const SHOWN: readonly Row[] = [
   [
     ENDED,
     (who, { valid_to: end }) =>
-      `the certificate of ${who} ended${end === undefined ? '' : ` on ${end}`}: renew it there`,
+      `the certificate of ${who} expired${end === undefined ? '' : ` on ${end}`}: renew it on that peer`,
   ],
   [
     NOT_BEGUN,
     (who, { valid_from: begin }) =>
-      `the certificate of ${who} begins ${begin === undefined ? 'later' : `on ${begin}`}: compare the clocks`,
+      `the certificate of ${who} is not valid ${begin === undefined ? 'yet' : `until ${begin}`}: check the clocks of both machines`,
   ],
-  [OTHER_USE, (who) => `the certificate of ${who} is not for this use: it ${PURPOSE}`],
+  [OTHER_USE, (who) => `the certificate of ${who} has the wrong key usage: it ${PURPOSE}`],
   [
     OTHER_HOST,
     (who, { subjectaltname: names }) =>
-      `the certificate of ${who} does not name that host${names === undefined ? '' : `, only ${names}`}: ` +
-      'make one that contains this name',
+      `the certificate of ${who} is not valid for that host name${names === undefined ? '' : `, only for ${names}`}: ` + 'create a certificate that includes the name',
   ],
   [
     UNKNOWN_CA,
     (who) =>
-      `the certificate of ${who} is signed by a CA that is unknown here: add that CA to the file of trusted CAs; ` +
-      'where it is there, an intermediate certificate is missing at the other side',
+      `the certificate of ${who} is signed by an unknown CA: add that CA to the trusted CA file; ` + "if it is already listed, the peer's chain lacks an intermediate certificate",
   ],
 ];
 
@@ -71,37 +69,36 @@ const DIALLED: readonly Row[] = [
   [
     PLAIN,
     (who) =>
-      `${who} speaks without TLS: turn TLS on there, or off here, if members speak on that port at all ` +
-      '(8656 unless another was set)',
+      `${who} does not use TLS: enable TLS there or disable it here, and check that this is the peer port ` + '(8656 by default)',
   ],
   [
     NOT_SHOWN,
-    (who) => `${who} wants a certificate, and none of a CA that it trusts was shown: see its log`,
+    (who) => `${who} requires a client certificate from a CA that it trusts, and none was presented: see its log`,
   ],
   [
     /alert certificate expired/i,
-    (who) => `${who} finds that the certificate of this side has ended: renew it here`,
+    (who) => `${who} reports that the local certificate has expired: renew it on this machine`,
   ],
   [
     /alert (unknown ca|bad certificate|unsupported certificate)/i,
-    (who) => `${who} does not trust the certificate of this side: compare the CAs; see its log`,
+    (who) => `${who} does not trust the local certificate: compare the CA files and see its log`,
   ],
   [
     /ECONNRESET|socket hang up|Socket closed|connection closed|disconnected before secure/i,
-    (who) => `${who} closed the connection without a word: compare its TLS settings with these`,
+    (who) => `${who} closed the connection without a reason: compare its TLS settings with the local ones`,
   ],
 ];
 
 const ACCEPTED: readonly Row[] = [
   [
     /UNABLE_TO_GET_ISSUER_CERT(?!_LOCALLY)/,
-    (who) => `${who} showed no certificate, perhaps since it has one of a CA that is unknown here`,
+    (who) => `${who} presented no certificate, possibly because its certificate is from an unknown CA`,
   ],
   [
     /http_request|HTTP_REQUEST|WRONG_VERSION_NUMBER|wrong version number/,
-    (who) => `${who} speaks without TLS: turn TLS on there, or off here`,
+    (who) => `${who} does not use TLS: enable TLS there, or disable it here`,
   ],
-  [OTHER_PROTOCOL, (who) => `${who} speaks something else than this port: it is meant for another`],
+  [OTHER_PROTOCOL, (who) => `${who} uses a protocol that this port does not serve: it connected to the wrong port`],
 ];
 
 /**
@@ -122,22 +119,21 @@ export function callerProblem(error: unknown, who: string, shown: ShownCertifica
 
 /** Messages returned to a client whose certificate the member rejects. */
 const CLIENTS: readonly Row[] = [
-  [ENDED, (who, { valid_to: end }) => `the certificate of ${who} ended on ${end}: renew it`],
+  [ENDED, (who, { valid_to: end }) => `the certificate of ${who} expired on ${end}: renew it`],
   [
     NOT_BEGUN,
     (who, { valid_from: begin }) =>
-      `the certificate of ${who} begins on ${begin}: compare the clocks`,
+      `the certificate of ${who} is not valid until ${begin}: check the clocks of both machines`,
   ],
   [
     OTHER_USE,
     (who) =>
-      `the certificate of ${who} is not for clients: it must be for clientAuth, with the key usage digitalSignature`,
+      `the certificate of ${who} is not a client certificate: it must allow clientAuth, with the key usage digitalSignature`,
   ],
   [
     UNKNOWN_CA,
     (who) =>
-      `the certificate of ${who} is signed by a CA that this member does not trust; or it is, and an intermediate ` +
-      'certificate is missing in the file of the client',
+      `the certificate of ${who} is signed by a CA that this member does not trust, ` + "or the client's certificate file lacks an intermediate certificate",
   ],
 ];
 
@@ -145,22 +141,21 @@ const CLIENTS: readonly Row[] = [
 const MEMBERS: readonly Row[] = [
   [
     PLAIN,
-    (who) => `${who} speaks without TLS: turn it off here, or give that member a certificate`,
+    (who) => `${who} does not use TLS: disable TLS in this client, or give that member a certificate`,
   ],
   [
     OTHER_PROTOCOL,
     (who) =>
-      `${who} speaks something else than clients do: they connect to another port (8655 unless it was set)`,
+      `${who} does not serve the client protocol: connect to the client port (8655 by default)`,
   ],
-  [NOT_SHOWN, (who) => `${who} wants a certificate of this client`],
-  [ENDED, (who) => `the certificate of ${who} has ended: renew it at that member`],
-  [NOT_BEGUN, (who) => `the certificate of ${who} is not good yet: compare the clocks`],
-  [OTHER_USE, (who) => `the certificate of ${who} is not for servers: it must be for serverAuth`],
+  [NOT_SHOWN, (who) => `${who} requires a client certificate`],
+  [ENDED, (who) => `the certificate of ${who} has expired: renew it on that member`],
+  [NOT_BEGUN, (who) => `the certificate of ${who} is not valid yet: check the clocks of both machines`],
+  [OTHER_USE, (who) => `the certificate of ${who} is not a server certificate: it must allow serverAuth`],
   [
     UNKNOWN_CA,
     (who) =>
-      `the certificate of ${who} is signed by a CA that is not trusted here: name the file of that CA; where it is ` +
-      'named, an intermediate certificate is missing at the member',
+      `the certificate of ${who} is signed by an untrusted CA: specify that CA's file; ` + "if you already did, the member's chain lacks an intermediate certificate",
   ],
 ];
 

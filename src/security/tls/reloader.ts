@@ -100,7 +100,7 @@ export class WatchedCredentials {
       for (const listener of this.#listeners) listener(this.#current);
       this.#texts = texts;
       const ends = new Date(this.#current.expiresAt).toISOString();
-      this.#terms.log.info({ expiresAt: ends }, 'new certificate files are in use');
+      this.#terms.log.info({ expiresAt: ends }, 'reloaded the TLS certificate files');
     }
     this.#problem = undefined;
   }
@@ -111,7 +111,7 @@ export class WatchedCredentials {
     const ends = new Date(this.#current.expiresAt).toISOString();
     this.#terms.log.error(
       { event: 'certificate.refused', error: problem, expiresAt: ends },
-      'new certificate files are not taken: the old ones stay in use',
+      'rejected the new TLS certificate files; the previous ones stay in use',
     );
   }
 
@@ -126,7 +126,7 @@ export class WatchedCredentials {
     const ends = new Date(expiresAt).toISOString();
     this.#terms.log.warn(
       { event: 'certificate.expiring', expiresAt: ends },
-      'the certificate in use ends soon: replace its files, or other members will refuse this one',
+      'the TLS certificate expires soon: replace its files, or other members will reject this one',
     );
   }
 

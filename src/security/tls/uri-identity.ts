@@ -33,9 +33,9 @@ type Kind = 'member' | 'client';
 
 function nameProblem(kind: Kind, cluster: string, name: string): string | undefined {
   if (!CLUSTER.test(cluster))
-    return `the name of a cluster is a to z, 0 to 9 and dashes, at most 63, not "${cluster}"`;
+    return `invalid cluster name "${cluster}": use at most 63 lowercase letters, digits and dashes`;
   if (!NAME.test(name))
-    return `the name of a ${kind} is letters, digits, dots, dashes and _, at most 63, not "${name}"`;
+    return `invalid ${kind} name "${name}": use at most 63 letters, digits, dots, dashes and underscores`;
   return undefined;
 }
 

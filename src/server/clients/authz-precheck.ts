@@ -96,7 +96,7 @@ export class SecondAsking {
       return true;
     }
     if (!('id' in request)) return false;
-    const text = 'too much waits on this connection for the rules of access: try again in a moment';
+    const text = 'too many requests on this connection are waiting for an authorization check: try again shortly';
     connection.refuse(request.id, notApplied('OVERLOADED', text));
     return true;
   }
@@ -249,7 +249,7 @@ export function createCertainty({ clock, reads, host }: CertaintyPorts) {
 const LOSSES_SHARE_MAX = 0.3;
 
 const KEEP_SERVERS =
-  'give their servers a role with `register` first, or accept that they leave the roll (--yes, `allowDeregistrations`)';
+  'first grant these servers a role with `register`, or accept that they will be deregistered ' + '(--yes, `allowDeregistrations`)';
 const CLOSE_PORTS =
   'give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it ' +
   '(--allow-unauthenticated-peers, `allowUnauthenticatedPeers`)';
@@ -275,7 +275,7 @@ function harmOf(
   const isClosing = enforces(change) && rights.mode !== 'enforce';
   const own = rights.judge(identities, 'admin', ROOT);
   if (isClosing && !own.isAllowed)
-    return notApplied('DENIED', `not permitted: ${own.reason}, and would be refused from then on`);
+    return notApplied('DENIED', `not permitted: ${own.reason}, and would be locked out once rules are enforced`);
   const harm =
     (isClosing && !accepts?.strangersAsMembers ? describeOpenPorts(members()) : undefined) ??
     (accepts?.losses ? undefined : describeLosses(tree.previewRule(root, change)));
@@ -294,19 +294,19 @@ function describeOpenPorts(members: readonly MemberView[]): string | undefined {
   );
   const problems = [
     ...(open.length > 0
-      ? [`these members let anybody join without a proof: ${nameAll(open)}`]
+      ? [`these members allow joining without authentication: ${nameAll(open)}`]
       : []),
-    ...(silent.length > 0 ? [`these do not answer, and may do so too: ${nameAll(silent)}`] : []),
+    ...(silent.length > 0 ? [`these members are unreachable and may allow unauthenticated joins: ${nameAll(silent)}`] : []),
   ];
   if (problems.length === 0) return undefined;
-  return `${problems.join('; ')}. Who has joined may do everything, so no rule is enforced yet: ${CLOSE_PORTS}`;
+  return `${problems.join('; ')}. A member has full access, so enforcement was not enabled: ${CLOSE_PORTS}`;
 }
 
 function describeLosses(losses: readonly ServiceLoss[]): string | undefined {
   const worst = losses.find(({ instances, leaving }) => leaving > LOSSES_SHARE_MAX * instances);
   if (worst === undefined) return undefined;
   const { service, instances, leaving } = worst;
-  return `${leaving} of ${instances} instances of ${service} may not register any more: ${KEEP_SERVERS}`;
+  return `${leaving} of ${instances} instances of ${service} would lose permission to register: ${KEEP_SERVERS}`;
 }
 
 function changeIn({ kind, body }: WriteRequest): SetRule | RemoveRule | undefined {

@@ -226,7 +226,7 @@ export class Pulse {
     for (const slot of this.#ports.changes.takeOverdue(nowMs)) {
       const failure = unknownOutcome(
         'TIMEOUT',
-        'not applied by the deadline; it may still be applied',
+        'the write was not applied before the deadline; it may still be applied',
       );
       slot.connection.fail(slot, failure);
     }

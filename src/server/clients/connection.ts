@@ -637,7 +637,7 @@ export class Speaker {
     if (seq <= this.#nextSeq) return undefined;
     return notApplied(
       'OVERLOADED',
-      `request ${this.#nextSeq} of this session was refused and must be sent again first`,
+      `request ${this.#nextSeq} of this session was rejected and must be resent first`,
     );
   }
 

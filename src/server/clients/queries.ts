@@ -295,7 +295,7 @@ export function evaluate(tree: Tree, asked: Query, asker: Asker): Answer {
 function problemOf(query: Query, { need }: Row<Query>, asker: Asker): string | undefined {
   const { gate, identities, root } = asker;
   if (query.type === 'namespaces' && root !== ROOT)
-    return 'this is about the whole cluster: ask for it in the default namespace';
+    return 'this request applies to the whole cluster: send it in the default namespace';
   const needed = need?.(query, asker);
   if (needed === undefined) return undefined;
   if (needed === 'anyRole') return gate.strangerProblem(identities, root);
@@ -343,7 +343,7 @@ function verdictOf(
   if (!verdict.isAllowed || permission === undefined) return verdict;
   if (tree.isListedAlone(path, identities, permission)) return verdict;
   if (tree.rights.judge(identities, 'admin', rootAbove(path), isWithin).isAllowed) return verdict;
-  const reason = `${verdict.reason}, but the access list of ${shownPath(path)} allows others only`;
+  const reason = `${verdict.reason}, but the ACL of ${shownPath(path)} does not allow it`;
   return { isAllowed: false, reason };
 }
 

@@ -298,7 +298,7 @@ export class Reads {
         const problem = isRegistrants ? undefined : gate.problem(identities, 'read', work.path);
         const isAbsent = connection.speaker.hidesSuspects && tree.hidden.has(work.path);
         if (problem !== undefined || !(isAbsent || tree.isListedFor(work.path, identities))) {
-          const text = problem ?? `no permission to read ${work.path}`;
+          const text = problem ?? `permission denied to read ${work.path}`;
           return this.fail(slot, notApplied('DENIED', text));
         }
         this.finish(slot, { type: 'outcome', id, outcome: { type: 'done' }, revision });
@@ -330,8 +330,8 @@ function keepOpen(slots: Slot[]): void {
 
 function timeoutOf(slot: Slot): Failure {
   if (slot.index === Number.POSITIVE_INFINITY)
-    return notApplied('NO_QUORUM', 'no leader with a quorum answered in time');
-  return notApplied('BEHIND', 'this member has not caught up in time');
+    return notApplied('NO_QUORUM', 'timed out waiting for a leader with a quorum');
+  return notApplied('BEHIND', 'timed out waiting for this member to catch up');
 }
 
 /**

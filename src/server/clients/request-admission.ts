@@ -201,7 +201,7 @@ export class Intake {
     const { tree } = this.#ports.state;
     const found = tree.sessionWith(request.secretHash);
     if (found === undefined)
-      return connection.fail(slot, notApplied('SESSION_EXPIRED', 'there is no such session here'));
+      return connection.fail(slot, notApplied('SESSION_EXPIRED', 'session not found on this member'));
     const { id: session, epoch, timeoutMs, graceMs, lastSeq } = found;
     const outcome = { type: 'attached', session, epoch, timeoutMs, graceMs, lastSeq } as const;
     this.#ports.sessions.attached(connection, outcome);
@@ -227,7 +227,7 @@ export class Intake {
         request.id,
         notApplied(
           'TOO_LARGE',
-          `${query.queries.length} queries in one request, ${POINT_READS_MAX} is the limit`,
+          `too many queries in one request: ${query.queries.length}, the limit is ${POINT_READS_MAX}`,
         ),
       );
     const slot = this.#admit(connection, request, request);
@@ -271,7 +271,7 @@ export class Intake {
     if (connection.workCount === 0) return;
     for (const slot of connection.openWork())
       if (slot.work?.type === 'watch' && slot.work.watch === watch)
-        this.#ports.reads.fail(slot, notApplied('ABORTED', 'the watch was ended before it began'));
+        this.#ports.reads.fail(slot, notApplied('ABORTED', 'the watch was cancelled before it started'));
   }
 
   /** Returns a slot for the request, or rejects the request and returns undefined. */
@@ -293,17 +293,17 @@ export class Intake {
     if (this.#isLeaving)
       return notApplied('UNAVAILABLE', 'this member is shutting down: try another one');
     if (connection.openCount >= ATTACHMENT_REQUESTS_MAX)
-      return notApplied('OVERLOADED', 'too many open requests on this connection');
+      return notApplied('OVERLOADED', 'too many pending requests on this connection');
     if (changes.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
       return notApplied(
         'OVERLOADED',
-        'this member has too many pending changes: try again in a moment',
+        'this member has too many pending writes: try again shortly',
       );
     const { holder, identities } = connection.speaker;
     if (changes.isFullFor(holder, () => gate.isOperator(identities)))
       return notApplied(
         'OVERLOADED',
-        `most changes that wait at this member are of ${holder || 'callers like this one'}: try again in a moment`,
+        `most pending writes on this member come from ${holder || 'clients like this one'}: try again shortly`,
       );
     return undefined;
   }
@@ -318,7 +318,7 @@ export class Intake {
     const shared = { limit: this.#limits.sessionsMax, used: tree.sessionCount, own };
     const problem = this.#crowding(speaker, shared);
     if (problem === undefined || tree.sessionWith(secretHash) !== undefined) return undefined;
-    return notApplied('OVERLOADED', `this cluster has no more sessions to give: ${problem}`);
+    return notApplied('OVERLOADED', `the cluster's session limit is reached: ${problem}`);
   }
 
   #watchProblem(speaker: Speaker): Failure | undefined {
@@ -327,7 +327,7 @@ export class Intake {
     const shared = { limit: this.#limits.watchesMax, used: watches.count, own };
     const problem = this.#crowding(speaker, shared);
     if (problem === undefined) return undefined;
-    return notApplied('OVERLOADED', `this member has no more watches to give: ${problem}`);
+    return notApplied('OVERLOADED', `this member's watch limit is reached: ${problem}`);
   }
 
   /**
@@ -337,7 +337,7 @@ export class Intake {
   #crowding({ identities, holder }: Speaker, shared: Shared): string | undefined {
     if (mayHaveMore(shared, () => this.#ports.gate.isOperator(identities))) return undefined;
     const { limit, used, own } = shared;
-    return `${used} of ${limit} are taken, ${own} by ${holder || 'callers like this one'}`;
+    return `${used} of ${limit} in use, ${own} by ${holder || 'clients like this one'}`;
   }
 
   #closedProblem({ speaker }: ClientConnection): Failure | undefined {
@@ -359,7 +359,7 @@ export class Intake {
     const { version } = this.#ports.state.tree;
     const needed = sinceVersion(kind);
     if (needed <= version) return undefined;
-    const text = `${kind} needs cluster version ${needed}, and this cluster is at ${version}: upgrade all members, then run \`rollcall upgrade\``;
+    const text = `${kind} requires cluster version ${needed}, but this cluster is at version ${version}: upgrade all members, then run \`rollcall upgrade\``;
     return notApplied('NEWER_VERSION', text);
   }
 
@@ -380,5 +380,5 @@ function revisionProblem(start: WatchStart['start']): string | undefined {
   if (typeof start === 'string') return undefined;
   return Number.isSafeInteger(start) && start >= 0
     ? undefined
-    : 'revision must be a whole number from 0';
+    : 'revision must be a non-negative integer';
 }

@@ -140,7 +140,7 @@ export async function tryWays(members: readonly MemberView[], self: string): Pro
 
 function tryWay(port: Port): Promise<PeerProbe> {
   const place = parseHostPort(port.address);
-  if (place === undefined) return Promise.resolve({ ...port, ms: 0, error: 'not HOST:PORT' });
+  if (place === undefined) return Promise.resolve({ ...port, ms: 0, error: 'invalid address: expected HOST:PORT' });
   const startedMs = performance.now();
   return new Promise((resolve) => {
     const end = (error: string): void => {
@@ -148,7 +148,7 @@ function tryWay(port: Port): Promise<PeerProbe> {
       resolve({ ...port, ms: performance.now() - startedMs, error });
     };
     const socket = connect(place);
-    socket.setTimeout(WAY_MS_MAX, () => end(`no answer within ${WAY_MS_MAX} ms`));
+    socket.setTimeout(WAY_MS_MAX, () => end(`timed out after ${WAY_MS_MAX} ms`));
     socket.once('connect', () => end(''));
     socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
   });
@@ -184,7 +184,7 @@ async function timeWrites(directory: string) {
     return '';
   };
   const late = once(timeUp, 'abort').then(
-    () => `${WRITES - writesMs.length} of ${WRITES} writes did not end within ${WRITES_MS_MAX} ms`,
+    () => `${WRITES - writesMs.length} of ${WRITES} writes did not complete within ${WRITES_MS_MAX} ms`,
   );
   const written = write().catch((error: Error) => error.message);
   /** The error if the writes failed or timed out; empty on success. */

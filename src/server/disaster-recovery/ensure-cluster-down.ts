@@ -138,8 +138,7 @@ function refuseOthers(found: readonly Found[], holding: Holding, hasProof: boole
     if (isOfNow && known.every(({ id }) => id !== answer.memberId))
       throw new RollcallError(
         'QUORUM_AT_RISK',
-        `${answer.name} answers at ${voter.peerAddress}, and these folders do not know it: the cluster went on after ` +
-          `they were left. Join it if it lives, else stop ${answer.name} and name its folder too`,
+        `${answer.name} is running at ${voter.peerAddress} but is unknown to these data directories, so they are outdated. ` + `Join the cluster if it is alive; otherwise stop ${answer.name} and specify its data directory too`,
       );
   }
 }
@@ -147,8 +146,7 @@ function refuseOthers(found: readonly Found[], holding: Holding, hasProof: boole
 function recoveredAlready({ name, generation }: MeetMessage, history: History): RollcallError {
   return new RollcallError(
     'WRONG_CLUSTER',
-    `the cluster was recovered already: ${name} answers for generation ${generation}, ` +
-      `and these folders are of ${historyToken(history)}. Join that one`,
+    `the cluster was already recovered: ${name} is running in generation ${generation}, ` + `but these data directories are from ${historyToken(history)}. Join the recovered cluster`,
   );
 }
 
@@ -158,12 +156,11 @@ function recoveredAlready({ name, generation }: MeetMessage, history: History): 
  */
 function unknownLife({ name, peerAddress }: ConfiguredMember, hasProof: boolean): RollcallError {
   const help = hasProof
-    ? 'it does not accept the credentials that were given'
-    : 'give --join-secret-file or --tls-cert, --tls-key and --tls-ca as its members have them';
+    ? 'it rejected the given credentials'
+    : "pass the members' --join-secret-file, or --tls-cert, --tls-key and --tls-ca";
   return new RollcallError(
     'QUORUM_AT_RISK',
-    `a member answers at ${peerAddress}, and tells only members whether the cluster lives: ${help}. Join that one if ` +
-      `it does, else stop ${name} and name its folder too`,
+    `a member is running at ${peerAddress}, but requires authentication to report whether the cluster is alive: ${help}. ` + `Join the cluster if it is alive; otherwise stop ${name} and specify its data directory too`,
   );
 }
 
@@ -174,10 +171,10 @@ function refuseMajority(answering: readonly Found[], voters: readonly Configured
   const hung = living.filter(({ answer }) => answer === 'hung');
   const advice =
     hung.length === 0
-      ? 'Replace what is missing with `rollcall serve --join`'
-      : `But ${nameAll(hung)} takes connections and says nothing: end that process if it hangs for good`;
+      ? 'Replace the missing members with `rollcall serve --join`'
+      : `However, ${nameAll(hung)} accepts connections without responding: stop that process if it is permanently hung`;
   throw new RollcallError(
     'QUORUM_AT_RISK',
-    `${nameAll(living)} answer, a majority of the ${voters.length} voters: the cluster lives, and nothing is lost. ${advice}`,
+    `${nameAll(living)} are running, a majority of the ${voters.length} voters: the cluster is alive and no data is lost. ${advice}`,
   );
 }

@@ -85,7 +85,7 @@ export async function inNewFolder<T>(
 }
 
 async function refuseFolder(out: string, { folders = [], taken }: NewFolderTerms): Promise<void> {
-  const refuse = (text: string, hint = 'name a new folder'): never => {
+  const refuse = (text: string, hint = 'specify a new directory'): never => {
     throw new RollcallError('INVALID_ARGUMENT', `${out} ${text}: ${hint}`);
   };
   if (existsSync(out)) {
@@ -93,7 +93,7 @@ async function refuseFolder(out: string, { folders = [], taken }: NewFolderTerms
     await settleUnlocked(out);
     const identity = await readFolder(out);
     if (identity !== undefined && taken !== undefined)
-      refuse(`holds the data of ${identity.name ?? 'a member'}`, taken);
+      refuse(`contains the data of ${identity.name ?? 'a member'}`, taken);
     const isEmpty = (await readdir(out)).every(isNoContent);
     if (identity === undefined && !isEmpty) refuse('is not empty');
   }
@@ -105,6 +105,6 @@ async function refuseFolder(out: string, { folders = [], taken }: NewFolderTerms
     const kept = await realpath(folder);
     const isItself = above === resolve(out) && place === kept;
     if (!isItself && `${place}${sep}`.startsWith(`${kept}${sep}`))
-      refuse(`lies in ${folder}, which is to stay as it is`);
+      refuse(`is inside ${folder}, which must not be modified`);
   }
 }

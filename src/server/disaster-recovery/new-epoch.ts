@@ -174,7 +174,7 @@ async function copyRows(checkpoints: CheckpointStore, { meta, rows }: StoredStat
   }
   await written;
   if (digest.text() !== meta.digest)
-    throw new RollcallError('CORRUPT', 'the rows are not those of the state that they belong to');
+    throw new RollcallError('CORRUPT', 'the rows do not match the digest of their checkpoint');
   await arriving.finish();
   await arriving.switchTo();
 }

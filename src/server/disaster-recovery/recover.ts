@@ -72,7 +72,7 @@ export function recoverCluster(options: RecoverOptions): Promise<Recovery> {
   const isAmong = (path: string) => folders.some((folder) => isSamePlace(folder, path));
   const taken = isAmong(out)
     ? undefined
-    : 'name a new folder, or this one too among those that survive';
+    : 'specify a new directory, or list this one among the surviving directories too';
   return inNewFolder(out, { folders, taken }, async (place) => {
     const survivors: Survivor[] = [];
     try {
@@ -130,7 +130,7 @@ async function openAll(
     if (known.has(path)) continue;
     known.add(path);
     if (existsSync(path) && !statSync(path).isDirectory())
-      throw new RollcallError('INVALID_ARGUMENT', `${folder} is a file: name the data folder`);
+      throw new RollcallError('INVALID_ARGUMENT', `${folder} is a file: specify the data directory`);
     try {
       const copy = join(room, String(known.size));
       survivors.push(await openSurvivor(folder, copy, isSamePlace(folder, out)));
@@ -138,7 +138,7 @@ async function openAll(
       if (!isRollcallError(error, 'CORRUPT')) throw error;
       unreadable.push({
         folder,
-        problem: 'identity.json is damaged, so nobody knows whose it is',
+        problem: 'identity.json is corrupt, so the member it belongs to is unknown',
       });
     }
   }
@@ -162,7 +162,7 @@ async function furthest(
   const reasons = unreadable.map(({ folder, problem }) => `${folder}: ${problem}`);
   throw new RollcallError(
     'CORRUPT',
-    ['none of these folders holds an undamaged state', ...reasons].join('; '),
+    ['none of these data directories contains an intact state', ...reasons].join('; '),
   );
 }
 
@@ -174,6 +174,6 @@ function refuseAnswering([first]: readonly ConfiguredMember[]): void {
   if (first === undefined) return;
   throw new RollcallError(
     'QUORUM_AT_RISK',
-    `${first.name} answers: stop it and name its folder too, it may hold more`,
+    `${first.name} is still running: stop it and specify its data directory too, because it may have newer data`,
   );
 }

@@ -52,7 +52,7 @@ export function restoreBackup(options: RestoreOptions) {
   const { file, out, clock, setsAside } = options;
   const taken = setsAside
     ? undefined
-    : '`rollcall recover` loses less than a backup; with --keep-old-data they stay in a folder there, and the backup takes their place';
+    : '`rollcall recover` loses less data than a restore; to restore anyway, ' + 'pass --keep-old-data to move the existing data to a subdirectory';
   return inNewFolder(out, { taken }, async ({ room, put }) => {
     const { head, rows } = await openBackup(file);
     const { snapshot, time } = head.meta;
@@ -99,7 +99,7 @@ function historyOf({ cluster, history }: BackupHead, { self, nowMs, replaces }: 
   if (replaces !== cluster)
     throw new RollcallError(
       'INVALID_ARGUMENT',
-      `the backup is of cluster ${cluster}, not of ${replaces}: it cannot take that one's place`,
+      `the backup is from cluster ${cluster}, so it cannot replace cluster ${replaces}`,
     );
   const generation = Math.max(history.generation + 1, Math.floor(nowMs / 1_000));
   return { lineage: history.lineage, generation, mark: drawMark() };
@@ -107,7 +107,7 @@ function historyOf({ cluster, history }: BackupHead, { self, nowMs, replaces }: 
 
 function actOf({ cluster, member, takenMs, meta }: BackupHead, actor: string) {
   const taken = new Date(takenMs).toISOString();
-  const reason = `backup that ${member} gave at ${taken}, revision ${meta.snapshot.index}`;
+  const reason = `backup taken from ${member} at ${taken}, revision ${meta.snapshot.index}`;
   return { action: 'restore', subject: cluster, actor, reason } as const;
 }
 
@@ -150,7 +150,7 @@ export class ConcernedRows {
     const loading = new LoadingTree(revision, {});
     loading.add(this.#kept.sort(([a], [b]) => Buffer.compare(a, b)));
     if (loading.finish() === '' || loading.tree === undefined)
-      throw new RollcallError('CORRUPT', 'the rows make no state');
+      throw new RollcallError('CORRUPT', 'the rows in the backup do not form a valid state');
     return loading.tree;
   }
 

@@ -68,7 +68,7 @@ export async function openSurvivor(folder: string, copy: string, isLocked = fals
   if (identity?.history === undefined)
     throw new RollcallError(
       'INVALID_ARGUMENT',
-      `no member of a cluster kept its data in ${folder}`,
+      `${folder} does not contain the data of a cluster member`,
     );
   const unlock = isLocked ? async () => {} : await lock(folder);
   let storage: MemberStorage | undefined;
@@ -166,14 +166,14 @@ export function rankHoldings(holdings: readonly Holding[]): Holding[] {
   if (lineages.size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
-      `these folders are of different clusters: ${holdings.map(describe).join(', ')}`,
+      `these data directories belong to different clusters: ${holdings.map(describe).join(', ')}`,
     );
   const generation = Math.max(...holdings.map(({ history }) => history.generation));
   const present = holdings.filter(({ history }) => history.generation === generation);
   if (new Set(present.map(({ history }) => history.mark)).size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
-      `the cluster was recovered twice, and these folders are of both: ${present.map(describe).join(', ')}`,
+      `the cluster was recovered twice, and these data directories come from both recoveries: ${present.map(describe).join(', ')}`,
     );
   return present
     .filter(({ last }) => last.index > 0)
@@ -181,7 +181,7 @@ export function rankHoldings(holdings: readonly Holding[]): Holding[] {
 }
 
 function describe({ folder, history }: Holding): string {
-  return `${folder} of ${historyToken(history)}`;
+  return `${folder} (${historyToken(history)})`;
 }
 
 /**
@@ -194,8 +194,7 @@ export function firstIndexAfter(reached: number, nowMs: number): Index {
   const needed = new Date(Math.ceil((reached + 1) / INDEXES_A_SECOND) * 1_000).toISOString();
   throw new RollcallError(
     'INVALID_ARGUMENT',
-    `the clock of this machine says ${new Date(nowMs).toISOString()}, and revisions would go back: ` +
-      `set it right; it is past ${needed}`,
+    `this machine's clock is at ${new Date(nowMs).toISOString()}, so revisions would go backwards: ` + `correct the clock; the real time is after ${needed}`,
   );
 }
 

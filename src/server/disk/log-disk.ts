@@ -43,8 +43,8 @@ export function watchLogDisk(
     if (health.isSick === wasSick) return;
     healthChanged(health.isSick);
     const waitingMs = Math.round(health.waitingMs);
-    if (!health.isSick) return logger.info({}, 'the disk of the log works again');
-    const text = 'the disk of the log has stalled: this member does not lead until it works again';
+    if (!health.isSick) return logger.info({}, 'the log disk has recovered');
+    const text = 'the log disk has stalled: this member will not be leader until it recovers';
     logger.error({ event: 'disk.stalled', waitingMs }, text);
   };
   return { health, tick };
@@ -130,7 +130,7 @@ export class DiskHealth {
 }
 
 const LOST =
-  'the log was removed from the data directory, or its volume unmounted: put it back, and start this member again';
+  'the log was removed from the data directory, or its volume was unmounted: restore it and restart this member';
 
 /**
  * Checks that the log files are still where the next start expects them. A process can keep writing

@@ -46,7 +46,7 @@ interface IntegrityPorts {
 
 const SPLIT = notApplied(
   'CORRUPT',
-  'the members hold different data, and no majority agrees: nothing is served until one does',
+  'member states have diverged and no majority agrees: requests are rejected until one does',
 );
 
 /**
@@ -317,7 +317,7 @@ interface QuarantinePorts {
 
 const CLOSED = notApplied(
   'UNAVAILABLE',
-  'this member is in quarantine until it has fetched the state from the leader',
+  'this member is quarantined until it has fetched the state from the leader',
 );
 
 /**
@@ -325,9 +325,9 @@ const CLOSED = notApplied(
  * means that the disk is an old copy.
  */
 export function lossOf({ term, index }: Remembered, raft: Raft): string | undefined {
-  if (term > raft.term) return `it voted in term ${term}, and its disk ends in term ${raft.term}`;
+  if (term > raft.term) return `it voted in term ${term}, but the last term on its disk is ${raft.term}`;
   if (index <= raft.lastIndex) return undefined;
-  return `it had entry ${index}, and its log ends at ${raft.lastIndex}`;
+  return `it had log entry ${index}, but its log ends at ${raft.lastIndex}`;
 }
 
 /**
@@ -345,7 +345,7 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
       return phase !== 'none';
     },
     begin(): void {
-      assert(phase === 'none' && changes.count === 0, 'quarantine is from the start or not at all');
+      assert(phase === 'none' && changes.count === 0, 'quarantine can begin only at startup');
       phase = 'refetching';
       changed(true);
       intake.close(CLOSED);
@@ -363,7 +363,7 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
       return true;
     },
     end(): void {
-      assert(phase === 'refetched', 'quarantine ends when the state is refetched');
+      assert(phase === 'refetched', 'quarantine can end only after the state is refetched');
       phase = 'none';
       changed(false);
       intake.reopen();

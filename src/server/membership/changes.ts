@@ -100,7 +100,7 @@ export class MemberChanges {
   take(from: MemberId, { number, request }: MembershipQuestion): void {
     const reply = (answer: MembershipAnswer): void => this.#reply({ from, number }, answer);
     if (!this.#ports.raft.isReady || this.#open.length >= MEMBERSHIP_QUESTIONS_MAX)
-      return reply(refusal('BEHIND', 'the leader is not ready for changes: try again'));
+      return reply(refusal('BEHIND', 'the leader is not ready for membership changes: try again'));
     if (request.action === 'upgrade') return this.#ports.upgrade(request, reply);
     const cluster = this.#cluster();
     if (request.action === 'join') {
@@ -179,13 +179,13 @@ export class MemberChanges {
     if (at !== undefined) {
       const term = raft.termAt(at.index);
       if (term !== undefined && term !== at.term)
-        return refusal('BEHIND', 'another member leads, and the change was dropped: try again');
+        return refusal('BEHIND', 'the leader changed and the membership change was dropped: try again');
       if (raft.commitIndex < at.index) return undefined;
       return done(text, at.index);
     }
     if (raft.leader === heir) return done(text);
     if (raft.role !== 'leader' || raft.isTransferring) return undefined;
-    return refusal('BEHIND', 'it did not take over in time, and the lead stays: try again');
+    return refusal('BEHIND', 'the leadership transfer timed out and the leader is unchanged: try again');
   }
 
   #reply({ from, number }: Pick<Open, 'from' | 'number'>, answer: MembershipAnswer): void {
@@ -231,11 +231,11 @@ function signed(plan: Plan, by: Operator): Plan {
   return { ...plan, next: { ...plan.next, act: { ...plan.next.act, ...by } } };
 }
 
-const BUSY = refusal('BEHIND', 'another change of the members is under way: try again');
+const BUSY = refusal('BEHIND', 'another membership change is in progress: try again');
 
 const UNREADABLE = refusal(
   'INVALID_ARGUMENT',
-  'this change would make a configuration that is not valid',
+  'this change would result in an invalid cluster configuration',
 );
 
 export interface QuestionsPorts {
@@ -283,14 +283,14 @@ export class MemberQuestions {
     const { raft, peers, clock, outgoing } = this.#ports;
     const { leader } = raft;
     if (!isReadable(request))
-      return answer(refusal('INVALID_ARGUMENT', 'no member has such a long name, id or address'));
+      return answer(refusal('INVALID_ARGUMENT', 'the member name, ID or address is too long'));
     if (leader === undefined) return answer(this.#refuseLeaderless());
     if (leader !== this.#self && !peers.statuses.has(leader))
       return answer(
-        refusal('BEHIND', 'this member has just found the leader: try again in a moment'),
+        refusal('BEHIND', 'this member has only just connected to the leader: try again shortly'),
       );
     if (this.#asked.size >= MEMBERSHIP_QUESTIONS_MAX)
-      return answer(refusal('OVERLOADED', 'too many changes of the members are asked for at once'));
+      return answer(refusal('OVERLOADED', 'too many concurrent membership requests'));
     const number = ++this.#lastNumber;
     const untilMs = clock.nowMs() + (timeoutMs || ANSWER_MS_DEFAULT);
     this.#asked.set(number, { answer, untilMs });
@@ -307,7 +307,7 @@ export class MemberQuestions {
     for (const [number, { answer, untilMs }] of this.#asked) {
       if (nowMs < untilMs) continue;
       this.#asked.delete(number);
-      answer(refusal('TIMEOUT', 'the leader has not said what came of it: see `rollcall members`'));
+      answer(refusal('TIMEOUT', 'timed out waiting for the leader, so the outcome is unknown: check `rollcall members`'));
     }
   }
 
@@ -316,7 +316,7 @@ export class MemberQuestions {
     // A member that is still joining receives no status messages, so it cannot tell which voters
     // are missing.
     if ([...voters, ...learners].every(({ id }) => id !== this.#self))
-      return refusal('UNAVAILABLE', 'this member waits to join, too');
+      return refusal('UNAVAILABLE', 'this member is itself still waiting to join');
     return refusal('NO_QUORUM', this.#describeMissing());
   }
 
@@ -327,13 +327,11 @@ export class MemberQuestions {
     const silent = voters.filter(({ id }) => id !== this.#self && !peers.isReachable(id, nowMs));
     const needed = quorumSize(voters.length);
     const answering = voters.length - silent.length;
-    if (answering >= needed) return 'no member leads yet: try again in a moment';
+    if (answering >= needed) return 'no leader has been elected yet: try again shortly';
     const names = silent.map(({ name }) => name).join(', ');
-    const answer = answering === 1 ? 'answers' : 'answer';
+    const answer = answering === 1 ? 'is reachable' : 'are reachable';
     return (
-      `${answering} of ${voters.length} voters ${answer}, and ${needed} must agree on any change: ` +
-      `start ${names} on the data directories that they had; if those are lost for good, see ` +
-      '`rollcall recover --help`'
+      `${answering} of ${voters.length} voters ${answer}, but any change needs a quorum of ${needed}: ` + `start ${names} with their existing data directories; if those are permanently lost, see ` + '`rollcall recover --help`'
     );
   }
 }
@@ -402,7 +400,7 @@ export class Upgrades {
     // determined.
     this.#open = this.#open.filter((one) => one.term === term);
     if (!leading.isOpen || this.#open.length >= MEMBERSHIP_QUESTIONS_MAX)
-      return answer(refusal('BEHIND', 'the leader is not ready for changes: try again'));
+      return answer(refusal('BEHIND', 'the leader is not ready for an upgrade: try again'));
     const { version, isVersionAuto } = state.tree;
     const plan = planUpgrade({ version, isAuto: isVersionAuto, runners: this.#runners() }, isAuto);
     if (plan.type === 'refused') return answer(refusal(plan.code, plan.text));
@@ -461,10 +459,10 @@ function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
   const { version, runners } = versions;
   const newest = Math.max(version, ...runners.map(({ known = 0 }) => known));
   const later = isAuto
-    ? 'later ones rise by themselves, as soon as every member knows them'
-    : 'later ones wait for `rollcall upgrade`';
+    ? 'future versions are enabled automatically once every member supports them'
+    : 'future versions require `rollcall upgrade`';
   if (newest === version) {
-    const text = `the cluster version is ${version}, the newest that its members know; ${later}`;
+    const text = `the cluster version is ${version}, the newest that its members support; ${later}`;
     if (isAuto === versions.isAuto) return { type: 'nothing', text };
     return { type: 'change', version, text };
   }
@@ -472,8 +470,7 @@ function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
   if (behind.length === 0) {
     const news = newsBetween(version, newest).join('; ');
     const text =
-      `the cluster version rises from ${version} to ${newest}, and no member can go back to an older build any ` +
-      `more; new: ${news}; ${later}`;
+      `the cluster version is raised from ${version} to ${newest}, and members can no longer be rolled back to an ` + `older build; new: ${news}; ${later}`;
     return { type: 'change', version: newest, text };
   }
   const names = behind.map(describeBehind).join(', ');
@@ -481,16 +478,16 @@ function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
     return {
       type: 'change',
       version,
-      text: `the cluster version rises to ${newest} by itself once all members know it: ${names}`,
+      text: `the cluster version will be raised to ${newest} automatically once all members support it: ${names}`,
     };
   return {
     type: 'refused',
     // BEHIND is retryable, because an unreachable member may just have been restarted.
     code: behind.some(({ known }) => known !== undefined) ? 'NEWER_VERSION' : 'BEHIND',
-    text: `cluster version ${newest} waits for members that do not know it: ${names}; upgrade, start or remove them first`,
+    text: `not all members support cluster version ${newest}: ${names}; upgrade, start or remove them first`,
   };
 }
 
 function describeBehind({ name, known }: Runner): string {
-  return known === undefined ? `${name} does not answer` : `${name} runs an older build`;
+  return known === undefined ? `${name} is unreachable` : `${name} runs an older build`;
 }

@@ -59,7 +59,7 @@ export function planAct(cluster: Cluster, action: MemberAction, name: string): P
   const [member] = found;
   if (member === undefined) {
     const names = [...voters, ...learners].map((one) => one.name).join(', ');
-    return refused('INVALID_ARGUMENT', `there is no member ${name}: the members are ${names}`);
+    return refused('INVALID_ARGUMENT', `unknown member ${name}: the members are ${names}`);
   }
   if (found.length > 1) return planBesides(cluster, action, found.at(-1)!);
   if (action === 'remove') return planRemoval(cluster, member);
@@ -74,25 +74,25 @@ function planBesides(cluster: Cluster, action: MemberAction, newcomer: Configure
   const { id, name } = newcomer;
   if (action !== 'remove' || !cluster.isSilent(id))
     return refused('BEHIND', `${name} is being replaced: try again when that is done`);
-  const what = `the newcomer ${name}, which is silent, is removed`;
+  const what = `the unreachable joining member ${name} is removed`;
   return leaving(
     cluster,
     newcomer,
-    `${what}; the voter ${name} stays: the same command removes it too`,
+    `${what}; the voter ${name} remains: repeat the command to remove it too`,
   );
 }
 
 function planAdd(cluster: Cluster, name: string, found: readonly ConfiguredMember[]): Plan {
   if (found.length > 0) {
     const start = `start it on an empty directory with --join ${addressesOf(cluster)}`;
-    return refused('ID_IN_USE', `${name} is a member already: if its disk is lost, ${start}`);
+    return refused('ID_IN_USE', `${name} is already a member: if its disk is lost, ${start}`);
   }
   const member = cluster.newcomer(name);
   if (member !== undefined) return planLearner(cluster, member);
   const start = `rollcall serve --name ${name} --data-dir DIR --join ${addressesOf(cluster)}`;
   return refused(
     'INVALID_ARGUMENT',
-    `no process waits to join as ${name}: start it first, on an empty directory, with \`${start}\``,
+    `no process is waiting to join as ${name}: first start it on an empty directory with \`${start}\``,
   );
 }
 
@@ -100,10 +100,10 @@ function planRemoval(cluster: Cluster, { id, name }: ConfiguredMember): Plan {
   const { configuration } = cluster;
   const isVoter = configuration.voters.some((voter) => voter.id === id);
   if (isVoter && configuration.voters.length === 1)
-    return refused('QUORUM_AT_RISK', `${name} is the only voter: without it there is no cluster`);
+    return refused('QUORUM_AT_RISK', `${name} is the only voter and cannot be removed`);
   const barred = [...(configuration.barred ?? []).filter((one) => one !== name), name];
   const next = without(configuration, id, barred);
-  const text = `${name} is removed, and its name barred until it is added again`;
+  const text = `${name} is removed, and its name is barred until it is added again`;
   return change(cluster, next, text, ['memberRemove', name]);
 }
 
@@ -112,24 +112,24 @@ function planLead(cluster: Cluster, { id, name }: ConfiguredMember): Plan {
   if (!isVoter)
     return refused(
       'INVALID_ARGUMENT',
-      `${name} is a learner, and only a voter can lead: promote it first`,
+      `${name} is a learner, and only a voter can be the leader: promote it first`,
     );
-  if (id === cluster.self) return { type: 'nothing', text: `${name} leads`, isSettled: true };
+  if (id === cluster.self) return { type: 'nothing', text: `${name} is already the leader`, isSettled: true };
   if (!cluster.isAwake(id))
-    return refused('QUORUM_AT_RISK', `${name} does not answer: start it, or choose another`);
-  return { type: 'lead', to: id, text: `${name} leads; the quorum stays as it is` };
+    return refused('QUORUM_AT_RISK', `${name} is unreachable: start it, or choose another member`);
+  return { type: 'lead', to: id, text: `${name} becomes the leader; the quorum is unchanged` };
 }
 
 function planPromotion(cluster: Cluster, member: ConfiguredMember): Plan {
   const { id, name } = member;
   if (cluster.configuration.voters.some((voter) => voter.id === id))
-    return refused('INVALID_ARGUMENT', `${name} votes already`);
+    return refused('INVALID_ARGUMENT', `${name} is already a voter`);
   if (!cluster.isAwake(id))
-    return refused('QUORUM_AT_RISK', `${name} does not answer: start it first`);
+    return refused('QUORUM_AT_RISK', `${name} is unreachable: start it first`);
   if (!cluster.hasCaughtUp(id))
-    return refused('BEHIND', `${name} has not caught up with the log yet: try again in a moment`);
+    return refused('BEHIND', `${name} has not caught up with the log yet: try again shortly`);
   if (cluster.configuration.voters.length >= VOTER_TARGETS.at(-1)!)
-    return refused('INVALID_ARGUMENT', `${TOO_MANY}: ${name} goes on as a learner`);
+    return refused('INVALID_ARGUMENT', `${TOO_MANY}: ${name} remains a learner`);
   const { target, ...rest } = promoted(cluster.configuration, member);
   const isBeyond = target !== undefined && target < rest.voters.length;
   const next = {
@@ -137,12 +137,12 @@ function planPromotion(cluster: Cluster, member: ConfiguredMember): Plan {
     ...(target && { target: isBeyond ? oddFrom(rest.voters.length) : target }),
   };
   const text = isBeyond
-    ? `${name} votes, and the cluster wants ${next.target} voters from now on`
-    : `${name} votes`;
+    ? `${name} becomes a voter, and the target number of voters is now ${next.target}`
+    : `${name} becomes a voter`;
   return change(cluster, next, text, ['memberPromote', name]);
 }
 
-const TOO_MANY = 'with more than seven each write waits for too many';
+const TOO_MANY = 'more than seven voters would slow down every write';
 
 /**
  * Plans a change of the target number of voters. The leader then promotes or demotes members
@@ -153,8 +153,7 @@ export function planVoters(cluster: Cluster, count: number): Plan {
   if (!VOTER_TARGETS.includes(count))
     return refused(
       'INVALID_ARGUMENT',
-      `${count} cannot vote, only ${VOTER_TARGETS.join(', ')}: an even number survives no more losses than ` +
-        `one less, and ${TOO_MANY}`,
+      `invalid number of voters ${count}, use ${VOTER_TARGETS.join(', ')}: an even number tolerates no more failures than ` + `the odd number below it, and ${TOO_MANY}`,
     );
   const next = { ...configuration, target: count };
   return change(cluster, next, describeTarget(configuration, count), ['memberVoters', `${count}`]);
@@ -162,12 +161,12 @@ export function planVoters(cluster: Cluster, count: number): Plan {
 
 function describeTarget({ voters, learners }: Configuration, count: number): string {
   const missing = count - voters.length;
-  if (missing === 0) return `${count} members vote already`;
+  if (missing === 0) return `the cluster already has ${count} voters`;
   if (missing < 0)
-    return `the cluster wants ${count} voters: ${-missing} of the ${voters.length} become learners`;
+    return `the target is ${count} voters: ${-missing} of the current ${voters.length} become learners`;
   const waiting =
-    learners.length === 0 ? 'there are no learners yet' : `learners now: ${nameAll(learners)}`;
-  return `the cluster wants ${count} voters: ${missing} more, two at a time once they have caught up; ${waiting}`;
+    learners.length === 0 ? 'there are no learners yet' : `current learners: ${nameAll(learners)}`;
+  return `the target is ${count} voters: ${missing} more will be promoted, two at a time once they have caught up; ${waiting}`;
 }
 
 const nameAll = (members: readonly ConfiguredMember[]): string =>
@@ -184,14 +183,14 @@ export function planJoin(cluster: Cluster, member: ConfiguredMember): Plan {
   if (removed.includes(id))
     return cluster.isCommitted
       ? refused('REMOVED', removedText(name))
-      : refused('BEHIND', `it is not decided yet whether ${name} is removed: try again`);
+      : refused('BEHIND', `the removal of ${name} is not committed yet: try again`);
   if (voters.some((voter) => voter.id === id))
-    return { type: 'nothing', text: `${name} votes`, isSettled: cluster.isCommitted };
+    return { type: 'nothing', text: `${name} is a voter`, isSettled: cluster.isCommitted };
   if (learners.some((learner) => learner.id === id)) return describeLearning(cluster, member);
   if (barred.includes(name))
     return refused(
       'DENIED',
-      `${name} was removed by an operator: \`rollcall members add ${name}\` lets it in again`,
+      `${name} was removed by an operator: run \`rollcall members add ${name}\` to let it rejoin`,
     );
   return planLearner(cluster, member);
 }
@@ -200,13 +199,12 @@ export function planJoin(cluster: Cluster, member: ConfiguredMember): Plan {
 export function endedError({ generation }: History, by: History): RollcallError {
   return new RollcallError(
     'REMOVED',
-    `this member serves generation ${generation} of its cluster, which lost its majority, was recovered ` +
-      `without it and goes on as generation ${by.generation}`,
+    `this member belongs to generation ${generation} of its cluster, which lost its majority and was recovered ` + `without this member as generation ${by.generation}`,
   );
 }
 
 export function removedText(name: string): string {
-  return `${name} was removed from the cluster, or another member took its place`;
+  return `${name} was removed from the cluster, or replaced by another member`;
 }
 
 function planLearner(cluster: Cluster, member: ConfiguredMember): Plan {
@@ -220,15 +218,13 @@ function planLearner(cluster: Cluster, member: ConfiguredMember): Plan {
       return refused(
         'ID_IN_USE',
         cluster.isSilent(other.id)
-          ? `${peerAddress} is the address of ${other.name}, which is silent: take another, or remove ${other.name} ` +
-              'if it is gone for good'
-          : `${peerAddress} is the address at which the others expect ${other.name}, which works: take another`,
+          ? `${peerAddress} is the address of ${other.name}, which is unreachable: use another address, or remove ${other.name} ` + 'if it is permanently gone'
+          : `${peerAddress} is already in use by the running member ${other.name}: use another address`,
       );
     if (!cluster.isSilent(other.id))
       return refused(
         'ID_IN_USE',
-        `${name} is a member already, at ${other.peerAddress}, and was heard of just now: if that is where this one ran ` +
-          'before, wait, and it takes its place; if another runs there, give this one a name of its own',
+        `${name} is already a member at ${other.peerAddress}, and was recently reachable: if this process replaces it, ` + 'wait and it will take over; otherwise give this member a different name',
       );
   }
   // A learner with the same name is this member's predecessor, whose disk was wiped before it
@@ -236,26 +232,26 @@ function planLearner(cluster: Cluster, member: ConfiguredMember): Plan {
   const stale = learners.find((other) => other.name === name);
   if (stale !== undefined) return leaving(cluster, stale, `the former learner ${name} is removed`);
   if (learners.length >= LEARNERS_MAX) return planRoom(cluster);
-  return change(cluster, joined(configuration, member), `${name} learns`, ['memberAdd', name]);
+  return change(cluster, joined(configuration, member), `${name} joins as a learner`, ['memberAdd', name]);
 }
 
 /** Frees a slot for a new learner by removing a dead one, or rejects the join. */
 function planRoom(cluster: Cluster): Plan {
   const gone = cluster.configuration.learners.find(({ id }) => cluster.isSilent(id));
   if (gone !== undefined)
-    return leaving(cluster, gone, `the silent learner ${gone.name} is removed`);
+    return leaving(cluster, gone, `the unreachable learner ${gone.name} is removed`);
   return refused(
     'OVERLOADED',
-    `there are ${LEARNERS_MAX} learners already: remove some of them first`,
+    `the limit of ${LEARNERS_MAX} learners is reached: remove some of them first`,
   );
 }
 
 function describeLearning(cluster: Cluster, member: ConfiguredMember): Plan {
   const { id, name } = member;
   const lag = cluster.lagOf(id);
-  const rest = lag === undefined ? 'it is fetching the state' : `${lag} entries to go`;
+  const rest = lag === undefined ? 'it is fetching the state' : `${lag} entries remaining`;
   const former = namesakeOf(cluster, member);
-  const next = former ? `, and votes once the former ${name} has been silent for long enough` : '';
+  const next = former ? `, and becomes a voter once the former ${name} has been unreachable for long enough` : '';
   const text = cluster.hasCaughtUp(id)
     ? `${name} has caught up${next}`
     : `${name} is catching up: ${rest}`;
@@ -292,7 +288,7 @@ function planMove(cluster: Cluster): Plan | undefined {
     const address = placeOf(member);
     const isTaken = members.some((other) => other !== member && placeOf(other) === address);
     if (address === member.peerAddress || isTaken) continue;
-    const text = `${member.name} is at ${address} now`;
+    const text = `${member.name} has moved to ${address}`;
     return change(cluster, moved(configuration, member, address), text, [
       'memberMove',
       member.name,
@@ -324,7 +320,7 @@ function planReady(cluster: Cluster): Plan | undefined {
   for (const member of ready) {
     const dead = namesakeOf(cluster, member);
     if (dead === undefined || !cluster.isSilent(dead.id)) continue;
-    return leaving(cluster, dead, `the silent voter ${dead.name} is removed`);
+    return leaving(cluster, dead, `the unreachable voter ${dead.name} is removed`);
   }
   const free = ready.filter(isFree);
   const count = configuration.voters.length;
@@ -333,7 +329,7 @@ function planReady(cluster: Cluster): Plan | undefined {
   const isShort = count < target && (count % 2 === 0 || free.length > 1);
   if (!isShort || next === undefined) return undefined;
   const { name } = next;
-  return change(cluster, promoted(configuration, next), `${name} votes`, ['memberPromote', name]);
+  return change(cluster, promoted(configuration, next), `${name} becomes a voter`, ['memberPromote', name]);
 }
 
 function leaving(cluster: Cluster, { id, name }: ConfiguredMember, text: string): Plan {
@@ -367,7 +363,7 @@ function change(
   const isAwake = ({ id }: ConfiguredMember) => id === self || cluster.isAwake(id);
   const awake = next.voters.filter(isAwake).length;
   const needed = quorumSize(next.voters.length);
-  const effect = `${next.voters.length} voters, of which ${needed} must agree`;
+  const effect = `${next.voters.length} voters with a quorum of ${needed}`;
   if (awake >= needed) {
     const text = `${what}: ${effect}; ${describeSurvival(next.voters.length, awake)}`;
     return { type: 'change', next, text };
@@ -375,7 +371,7 @@ function change(
   const asleep = next.voters.filter((voter) => !isAwake(voter)).map(({ name }) => name);
   return refused(
     'QUORUM_AT_RISK',
-    `that would leave ${effect}, and only ${awake} would answer: start ${asleep.join(', ')} first`,
+    `this would leave ${effect}, but only ${awake} would be reachable: start ${asleep.join(', ')} first`,
   );
 }
 

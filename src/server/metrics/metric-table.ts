@@ -26,20 +26,20 @@ const OTHER = '(other)';
 const ROLES = ['leader', 'follower', 'candidate', 'learner', 'quarantined'];
 
 const GAUGES: Plain = {
-  raft_term: ["Raft's term.", (r) => r.term],
-  raft_commit_index: ['Highest entry known to be on a majority.', (r) => r.commitIndex],
-  raft_applied_index: ['Highest entry applied here.', (r) => r.appliedIndex],
-  raft_last_index: ['Highest entry in the log here.', (r) => r.lastIndex],
-  raft_is_leader: ['1 on the leader.', (r) => (r.role === 'leader' ? 1 : 0)],
-  raft_log_bytes: ['Bytes of the log on disk.', (r) => r.log.bytes],
-  raft_log_segments: ['Files of the log on disk.', (r) => r.log.segments],
-  raft_log_first_index: ['Lowest entry in the log here.', (r) => r.log.firstIndex],
+  raft_term: ['Current Raft term.', (r) => r.term],
+  raft_commit_index: ['Highest log index known to be committed.', (r) => r.commitIndex],
+  raft_applied_index: ['Highest log index applied on this member.', (r) => r.appliedIndex],
+  raft_last_index: ["Highest index in this member's log.", (r) => r.lastIndex],
+  raft_is_leader: ['1 if this member is the leader, otherwise 0.', (r) => (r.role === 'leader' ? 1 : 0)],
+  raft_log_bytes: ['Size of the Raft log on disk, in bytes.', (r) => r.log.bytes],
+  raft_log_segments: ['Number of Raft log segment files on disk.', (r) => r.log.segments],
+  raft_log_first_index: ["Lowest index in this member's log.", (r) => r.log.firstIndex],
   raft_last_contact_seconds: [
     'Time since a leader was last confirmed by a quorum.',
     (r) => r.confirmationAgeMs / 1000,
   ],
   disk_stalled_seconds: [
-    'Age of the oldest write of the log that is not finished; 0 without one.',
+    'Age of the oldest unfinished log write; 0 if there is none.',
     (r) => r.log.waitingMs / 1000,
   ],
   disk_free_bytes: ['Free bytes on the disk of the data directory.', (r) => r.disk?.freeBytes],
@@ -48,41 +48,41 @@ const GAUGES: Plain = {
     'Tokens of all namespaces that expire soon, or have just expired.',
     (r) => r.expiringTokens,
   ],
-  checkpoint_index: ['Revision of the state on disk.', (r) => r.checkpoint.index],
+  checkpoint_index: ['Revision of the latest checkpoint on disk.', (r) => r.checkpoint.index],
   checkpoint_age_seconds: [
-    'Time since the latest checkpoint, or since the start.',
+    'Time since the latest checkpoint, or since startup if there is none.',
     (r) => r.checkpoint.ageMs / 1000,
   ],
   checkpoint_duration_seconds: [
-    'Time that the latest checkpoint took.',
+    'Duration of the latest checkpoint.',
     (r) => r.checkpoint.tookMs / 1000,
   ],
-  checkpoint_bytes: ['Bytes of the rows of the latest checkpoint.', (r) => r.checkpoint.bytes],
+  checkpoint_bytes: ['Size of the rows in the latest checkpoint, in bytes.', (r) => r.checkpoint.bytes],
   watch_compact_revision: [
-    'Watches resume without a snapshot after this revision or a later one.',
+    'Oldest revision from which a watch can resume without a snapshot.',
     (r) => r.history.floor,
   ],
-  history_events: ['Events kept for watches that resume.', (r) => r.history.events],
-  history_bytes: ['Bytes of the events kept, about.', (r) => r.history.bytes],
+  history_events: ['Number of events retained for resuming watches.', (r) => r.history.events],
+  history_bytes: ['Approximate size of the retained watch events, in bytes.', (r) => r.history.bytes],
   pending_requests: [
-    'Changes accepted here and not yet applied.',
+    'Writes accepted by this member and not yet applied.',
     (r) => r.figures.pendingRequests,
   ],
   pending_requests_limit: [
-    'Limit of changes accepted and not yet applied.',
+    'Maximum number of writes that are accepted and not yet applied.',
     () => PENDING_REQUESTS_MAX,
   ],
   pending_bytes: [
-    'Bytes of changes accepted here and not yet applied.',
+    'Size of the writes accepted by this member and not yet applied, in bytes.',
     (r) => r.figures.pendingBytes,
   ],
-  pending_bytes_limit: ['Limit of the bytes of such changes.', () => PENDING_BYTES_MAX],
+  pending_bytes_limit: ['Maximum size of the writes that are accepted and not yet applied, in bytes.', () => PENDING_BYTES_MAX],
   reads_unconfirmed: [
-    'Reads that wait for a leader to answer for them.',
+    'Reads waiting for a read index from the leader.',
     (r) => r.figures.unconfirmedReads,
   ],
   client_streams: [
-    'Streams and calls of clients that the member serves.',
+    'Client streams and calls that this member is serving.',
     (r) => r.figures.attachments,
   ],
   services_unhealthy: [
@@ -90,85 +90,85 @@ const GAUGES: Plain = {
     (r) => r.health.filter(({ health }) => health !== 'healthy').length,
   ],
   caller_behind_max_seconds: [
-    'Longest time that a caller has been behind; 0: none is.',
+    'Longest time that a subscriber has been lagging; 0 if none is.',
     (r) => r.callers.behindMs / 1000,
   ],
   failure_tolerance: [
-    'Voters that may fail now before writes stop; -1: writes have stopped.',
+    'Number of voters that can fail before writes stop; -1 if writes have stopped.',
     (r) => r.failuresSurvived,
   ],
   members_missing: [
-    'Members that are silent, in quarantine, or have a disk that stalls.',
+    'Members that are unreachable, quarantined, or have a stalled disk.',
     (r) => r.membersMissing,
   ],
   watches: ['Watches served by this member.', (r) => r.figures.watches],
   watches_lagging: [
-    'Watches that read on from the history, or are shown a snapshot.',
+    'Watches that are catching up from the event history or receiving a snapshot.',
     (r) => r.figures.laggingWatches,
   ],
-  sessions: ['Live sessions of the cluster.', (r) => r.sessions],
-  nodes: ['Nodes of the tree.', (r) => r.nodes],
-  connections: ['Connections of clients now.', (r) => r.connections.current],
-  connections_limit: ['Limit of the connections of clients.', (r) => r.connections.limit],
+  sessions: ['Live sessions in the cluster.', (r) => r.sessions],
+  nodes: ['Number of nodes in the tree.', (r) => r.nodes],
+  connections: ['Open client connections.', (r) => r.connections.current],
+  connections_limit: ['Maximum number of client connections.', (r) => r.connections.limit],
 };
 
 const COUNTERS: Plain = {
   raft_read_index_rounds_total: [
-    'Rounds in which the leader and a quorum were asked before reads.',
+    'ReadIndex rounds in which the leader was confirmed by a quorum for reads.',
     (r) => r.figures.rounds,
   ],
-  forwarded_total: ['Changes sent from here to a leader elsewhere.', (r) => r.figures.forwarded],
+  forwarded_total: ['Writes forwarded from this member to the leader.', (r) => r.figures.forwarded],
   watch_resyncs_total: [
-    'Marked snapshots: reader too slow, or history gone.',
+    'Watch resyncs from a snapshot, because the client was too slow or the history was compacted.',
     (r) => r.figures.resyncs,
   ],
   reaps_total: [
-    'Removals of nodes and overrides whose time was up, proposed by this leader.',
+    'Removals of expired nodes and overrides that this member proposed as leader.',
     (r) => r.figures.reaps,
   ],
   checkpoints_total: ['Checkpoints taken.', (r) => r.checkpoint.taken],
   digest_comparisons_total: [
-    'Comparisons in which this member held what a majority does.',
+    "State digest comparisons in which this member agreed with the majority.",
     (r) => r.figures.agreements,
   ],
   digest_mismatches_total: [
-    'Comparisons in which some member held another state.',
+    "State digest comparisons in which some member's state differed.",
     (r) => r.figures.mismatches,
   ],
-  connections_opened_total: ['Connections of clients let in.', (r) => r.connections.opened],
+  connections_opened_total: ['Client connections accepted.', (r) => r.connections.opened],
   connections_refused_total: [
-    'Connections of clients past the limit.',
+    'Client connections rejected or evicted because of the connection limit.',
     (r) => r.connections.refused,
   ],
-  client_received_bytes_total: ['Bytes from clients.', (r) => r.connections.received],
-  client_sent_bytes_total: ['Bytes to clients.', (r) => r.connections.sent],
+  client_received_bytes_total: ['Bytes received from clients.', (r) => r.connections.received],
+  client_sent_bytes_total: ['Bytes sent to clients.', (r) => r.connections.sent],
 };
 
 const LABELLED: Table = {
   cluster_info: {
     type: 'gauge',
-    help: '1 for the history that the member serves: it changes when the cluster is replaced or recovered.',
+    help: 'Always 1. The labels give the cluster ID and generation, which change when the cluster is replaced or recovered.',
     values: ({ serves: { lineage, generation } }) => [
       { value: 1, labels: { cluster_id: lineage, generation: String(generation) } },
     ],
   },
-  resource_used: sharedRow('What clients have of that which all share.', 'used'),
-  resource_limit: sharedRow('How much there is of it.', 'limit'),
+  resource_used: sharedRow('Current use of each resource that clients share.', 'used'),
+  resource_limit: sharedRow('Limit of each resource that clients share.', 'limit'),
   raft_role: {
     type: 'gauge',
-    help: '1 for the role that the member has.',
+    help: "1 for the member's current Raft role, 0 for the others.",
     values: ({ role }) =>
       ROLES.map((name) => ({ value: name === role ? 1 : 0, labels: { role: name } })),
   },
   raft_follower_lag_entries: {
     type: 'gauge',
-    help: 'At the leader: entries that a member is behind.',
+    help: 'Number of log entries that each follower lags behind. Reported by the leader only.',
     values: ({ followers }) =>
       followers.map(({ name, lag }) => ({ value: lag, labels: { member: name } })),
   },
   instances: {
     type: 'gauge',
-    help: 'Instances on the roll, by service and state. SUSPECT: it timed out, or has not registered again since a restore, and is served as a last resort.',
+    help: 'Registered instances, by service and state. SUSPECT: it timed out, or has not registered again since a restore, and is served as a last resort.',
     values: ({ instances }) => samplesOf(instances),
   },
   service_health: {
@@ -178,13 +178,13 @@ const LABELLED: Table = {
   },
   service_expected_instances: {
     type: 'gauge',
-    help: 'Instances that a service should have, if its settings say how many.',
+    help: 'Expected number of instances, for services whose settings specify one.',
     values: ({ expectations }) =>
       samplesOf(expectations.map(({ service, expected: count }) => ({ service, count }))),
   },
   service_up_instances: {
     type: 'gauge',
-    help: 'Instances that are UP, for services whose settings say how many there should be.',
+    help: 'Instances that are UP, for services whose settings specify an expected number.',
     values: ({ expectations }) =>
       samplesOf(expectations.map(({ service, up: count }) => ({ service, count }))),
   },
@@ -198,7 +198,7 @@ const LABELLED: Table = {
   },
   callers: {
     type: 'gauge',
-    help: 'Connections of clients that watch services: current, behind, or stale.',
+    help: 'Client connections that watch services, by state: current, behind or stale.',
     values: ({ callers }) =>
       (['current', 'behind', 'stale'] as const).map((state) => {
         return { value: callers[state], labels: { state } };
@@ -206,7 +206,7 @@ const LABELLED: Table = {
   },
   service_calls_total: {
     type: 'counter',
-    help: 'Finished calls to a service, as callers reported them to this member. Only the hundred services with most calls.',
+    help: 'Completed calls to a service, as reported by callers to this member. Limited to the 100 most called services.',
     values: ({ calls }) =>
       calls.services.flatMap(({ service, times: { count, failures } }) => [
         { value: count - failures, labels: { service, result: 'ok' } },
@@ -215,22 +215,22 @@ const LABELLED: Table = {
   },
   service_call_seconds: {
     type: 'histogram',
-    help: 'Duration of these calls.',
+    help: 'Duration of calls to a service, as reported by callers to this member.',
     values: ({ calls }) => calls.services.flatMap(durationSamples),
   },
   call_reports_total: {
     type: 'counter',
-    help: 'Reports of callers about their calls: taken, or refused, some in part, for what cannot be.',
+    help: 'Call reports from callers, by result: taken (accepted) or refused (wholly or partly rejected).',
     values: ({ calls: { taken, refused } }) => [
       { value: taken - refused, labels: { result: 'taken' } },
       { value: refused, labels: { result: 'refused' } },
     ],
   },
-  peer_connected: peerRow('gauge', '1 while there is a link to that member.', (peer) =>
+  peer_connected: peerRow('gauge', '1 while the link to that member is up.', (peer) =>
     peer.isConnected ? 1 : 0,
   ),
-  peer_received_bytes_total: peerRow('counter', 'Bytes from that member.', (p) => p.received),
-  peer_sent_bytes_total: peerRow('counter', 'Bytes to that member.', (p) => p.sent),
+  peer_received_bytes_total: peerRow('counter', 'Bytes received from that member.', (p) => p.received),
+  peer_sent_bytes_total: peerRow('counter', 'Bytes sent to that member.', (p) => p.sent),
 };
 
 export const TABLE: Table = {

@@ -33,7 +33,7 @@ export function createMetrics(version = 'unknown') {
   const events = createEventMetrics(registry);
   collectDefaultMetrics({ register: registry, prefix: PREFIX });
   for (const name of MISNAMED) registry.removeSingleMetric(name);
-  const info = { name: 'rollcall_build_info', help: '1 for the version that runs.' };
+  const info = { name: 'rollcall_build_info', help: 'Always 1. The label gives the running version.' };
   new Gauge({ ...info, labelNames: ['version'], registers: [registry] }).set({ version }, 1);
   return {
     registry,
@@ -78,31 +78,31 @@ function createEventMetrics(registry: Registry) {
   const registers = [registry];
   const inFlight = new Gauge({
     name: 'rollcall_requests_in_flight',
-    help: 'Requests under way.',
+    help: 'Requests in flight.',
     registers,
   });
   const fsync = createTimed(registry, {
     name: 'log_fsync',
-    help: 'Time to make a write to the log durable.',
-    longest: 'Longest write to the log of the last minute or two.',
+    help: 'Duration of durable (fsync) writes to the Raft log.',
+    longest: 'Longest write to the Raft log in the last one to two minutes.',
     buckets: FSYNC_SECONDS,
   });
   const pushLag = createTimed(registry, {
     name: 'push_lag',
-    help: 'Time from the apply of a change until it was sent to subscribers.',
+    help: 'Time from applying a change to sending it to subscribers.',
     longest:
-      'Longest time from the apply of a change until it was sent, in the last minute or two.',
+      'Longest time from applying a change to sending it, in the last one to two minutes.',
     buckets: PUSH_SECONDS,
   });
   const lacks = createCounts(registers, {
     name: 'access_denials_total',
-    help: 'Requests for which a grant is missing: refused, or only reported before rules are enforced.',
+    help: 'Requests that lacked a grant: refused, or only reported because rules are not enforced.',
     label: 'result',
     values: ['refused', 'reported'],
   });
   const logins = new Counter({
     name: 'rollcall_access_logins_failed_total',
-    help: 'Tokens that were refused: wrong, revoked, or ended.',
+    help: 'Tokens rejected as invalid, revoked or expired.',
     registers,
   });
   return {
@@ -121,7 +121,7 @@ function createEventMetrics(registry: Registry) {
     /** Counts a DNS query by its result. */
     asked: createCounts<AskedResult>(registers, {
       name: 'dns_queries_total',
-      help: 'Questions over DNS: answered, refused, failed while the member knows no services, or ignored since their asker asks too much.',
+      help: 'DNS queries, by result: answered, refused, failed because the catalog is unavailable, or ignored because of rate limiting.',
       label: 'result',
       values: ['answered', 'refused', 'failed', 'ignored'],
     }),
@@ -206,22 +206,22 @@ function registerDoors(registry: Registry) {
       [...doors].map(([door, look]) => ({ value: read(look()), labels: { protocol: door } }));
     register(registry, { name, help, type: 'gauge', values });
   };
-  gauge('rollcall_listener_connections', 'Connections through one door.', (of) => of.connections);
+  gauge('rollcall_listener_connections', 'Open connections, by protocol.', (of) => of.connections);
   gauge(
     'rollcall_listener_watches',
-    'Watches that clients of one door have set.',
+    'Watches set by clients, by protocol.',
     (of) => of.watches,
   );
   const labels = { labelNames: ['protocol'], registers: [registry] };
-  const what = 'of clients without TLS, which `--tls require` would refuse';
+  const what = 'from clients without TLS, which `--tls require` would reject';
   const open = {
     name: 'rollcall_listener_plaintext_connections',
-    help: `Connections ${what}, now.`,
+    help: `Open connections ${what}.`,
   };
   const plain = new Gauge({ ...open, ...labels });
   const all = {
     name: 'rollcall_listener_plaintext_connections_total',
-    help: `Connections ${what}.`,
+    help: `Total connections ${what}.`,
   };
   const plainSoFar = new Counter({ ...all, ...labels });
   return {
@@ -266,11 +266,11 @@ function registerLater<Of>(
 function registerCertificate(registry: Registry) {
   return registerLater<CertificateReading>(registry, {
     certificate_expiry_seconds: [
-      'Time until the certificate in use ends; below 0 it has ended.',
+      'Time until the certificate in use expires; negative if it has expired.',
       ({ current }) => (current.expiresAt - Date.now()) / 1000,
     ],
     certificate_refused: [
-      '1 while newer certificate files cannot be used, and the old ones stay.',
+      '1 while the latest certificate files are invalid and the previous ones stay in use.',
       ({ problem }) => (problem === undefined ? 0 : 1),
     ],
   });
@@ -284,7 +284,7 @@ interface BackupReading {
 function registerBackups(registry: Registry) {
   return registerLater<BackupReading>(registry, {
     backup_age_seconds: [
-      'Time since the last backup that this member took by itself, or since its start.',
+      "Time since this member's last automatic backup, or since startup if there is none.",
       ({ ageMs }) => ageMs / 1000,
     ],
     backup_interval_seconds: [
@@ -333,7 +333,7 @@ function registerRequests(registry: Registry) {
     [...methods.values()].flatMap(samplesOf);
   register(registry, {
     name: 'rollcall_requests_total',
-    help: 'Requests answered, by method and code.',
+    help: 'Completed requests, by method and result code.',
     type: 'counter',
     values: each(({ method, codes }) =>
       [...codes].map(([code, value]) => ({ value, labels: { method, code } })),
@@ -341,13 +341,13 @@ function registerRequests(registry: Registry) {
   });
   register(registry, {
     name: 'rollcall_request_seconds',
-    help: 'Time from the arrival of a request to its answer.',
+    help: 'Time from the arrival of a request to its response.',
     type: 'histogram',
     values: each(latencySamples),
   });
   register(registry, {
     name: 'rollcall_request_max_seconds',
-    help: 'Longest time to answer a request, in the last minute or two.',
+    help: 'Longest request latency in the last one to two minutes.',
     type: 'gauge',
     values: each(({ method, longest }) => {
       return [{ value: longest.read(performance.now()), labels: { method } }];

@@ -210,6 +210,6 @@ export class Applier {
 
 function read(run: Run): Configuration {
   const configuration = decodeConfiguration(run.bytes);
-  assert(configuration !== undefined, 'a configuration in the log can be read');
+  assert(configuration !== undefined, 'a configuration entry in the log must be decodable');
   return configuration;
 }

@@ -37,7 +37,7 @@ export async function* backupBlocks(ports: BackupPorts): AsyncGenerator<Uint8Arr
     return true;
   });
   if ((await within(clock, BACKUP_BEGINS_MS_MAX, reached)) === undefined)
-    throw new RollcallError('TIMEOUT', 'this member did not write its checkpoint in time');
+    throw new RollcallError('TIMEOUT', 'timed out waiting for this member to write a checkpoint');
   const { index, term } = checkpointer.latest;
   try {
     const request = { index, term, afterKey: undefined };
@@ -50,7 +50,7 @@ export async function* backupBlocks(ports: BackupPorts): AsyncGenerator<Uint8Arr
   } catch (error) {
     if (isRollcallError(error)) throw error;
     // The state was replaced during the backup, or the member is shutting down.
-    throw new RollcallError('UNAVAILABLE', 'the state here was closed meanwhile', { cause: error });
+    throw new RollcallError('UNAVAILABLE', "this member's state was closed during the backup", { cause: error });
   }
 }
 

@@ -133,7 +133,7 @@ export class Checkpointer {
       for (const [key, value] of page.rows) digest?.add(key, value);
       if (page.done && digest !== undefined && digest.text() !== snapshot.meta.digest) {
         rotten('the checkpoint on disk does not match its digest');
-        throw new RollcallError('UNAVAILABLE', 'the checkpoint here is damaged');
+        throw new RollcallError('UNAVAILABLE', "this member's checkpoint is corrupt");
       }
       const chunk = { rows: encodeRows(page.rows), done: page.done };
       yield meta === undefined ? chunk : { ...chunk, meta };
@@ -245,7 +245,7 @@ function bytesOf(puts: readonly CheckpointRow[], deletes: readonly Uint8Array[])
 }
 
 function notHeld(): RollcallError {
-  return new RollcallError('COMPACTED', 'that checkpoint is not held any more: start over');
+  return new RollcallError('COMPACTED', 'that checkpoint is no longer available: restart the transfer');
 }
 
 /** A checkpoint, and the total number of bytes written to the log when it was taken. */

@@ -81,18 +81,17 @@ function refuseNewerEntry({ first, count, offsets, bytes }: Run, known: number):
 
 function refuseLostVote({ damage, hardStateIntact }: RecoveredLog): void {
   if (hardStateIntact) return;
-  const reason = damage ?? 'the record of the last vote is gone';
-  throw new RollcallError('CORRUPT', `${reason}; a vote may be lost with it: ${REMEDY}`);
+  const reason = damage ?? 'the record of the last vote is missing';
+  throw new RollcallError('CORRUPT', `${reason}; a vote may have been lost: ${REMEDY}`);
 }
 
 function report(logger: Logger, { damage, cutBytes }: RecoveredLog): void {
   if (cutBytes > 0)
-    logger.warn({ event: 'log.truncated', bytes: cutBytes }, 'cut a torn, never acknowledged tail');
+    logger.warn({ event: 'log.truncated', bytes: cutBytes }, 'truncated a torn write at the end of the log; it was never acknowledged');
   if (damage !== undefined)
     logger.error(
       { event: 'quarantine.started', reason: damage },
-      'in quarantine: what was damaged is set aside, and until the state is refetched from the ' +
-        'leader this member neither votes nor serves',
+      'quarantined: the damaged data was set aside, and this member will not vote or serve clients ' + 'until it has refetched the state from the leader',
     );
 }
 
@@ -126,10 +125,10 @@ export async function readState(
   if (stored === undefined) {
     if (base.index === 0)
       return { meta: base, time: 0, tree: Tree.founded(opened.firstVersion, tuning) };
-    return 'the checkpoint that the log begins behind is missing';
+    return 'the checkpoint that precedes the log is missing';
   }
   const { snapshot, digest, time } = stored.meta;
-  if (base.index > snapshot.index) return 'the log begins behind the newest checkpoint';
+  if (base.index > snapshot.index) return 'there is a gap between the latest checkpoint and the start of the log';
   const loading = new LoadingTree(snapshot.index, tuning);
   for await (const rows of stored.rows) loading.add(rows);
   if (loading.finish() !== digest || loading.tree === undefined)
@@ -285,14 +284,14 @@ class Transfer {
   async #next(chunks: AsyncIterator<CheckpointChunk>): Promise<IteratorResult<CheckpointChunk>> {
     const next = await within(this.#options.clock, SILENCE_MS, chunks.next());
     if (next !== undefined) return next;
-    throw new RollcallError('TIMEOUT', 'the member that serves the state fell silent');
+    throw new RollcallError('TIMEOUT', 'timed out waiting for the next checkpoint chunk');
   }
 
   async #add(chunk: CheckpointChunk): Promise<void> {
     if (chunk.meta !== undefined) await this.#begin(chunk.meta);
     const rows = decodeRows(chunk.rows);
     if (rows === undefined || this.#install === undefined)
-      throw new RollcallError('CORRUPT', 'a piece of the state cannot be read');
+      throw new RollcallError('CORRUPT', 'a checkpoint chunk cannot be decoded');
     this.receivedBytes += chunk.rows.length;
     await this.#install.add(rows);
     this.#lastKey = rows.at(-1)?.[0] ?? this.#lastKey;
@@ -300,9 +299,9 @@ class Transfer {
 
   async #begin(bytes: Uint8Array): Promise<void> {
     const meta = decodeCheckpointMeta(bytes);
-    if (meta === undefined) throw new RollcallError('CORRUPT', 'the state has no readable head');
+    if (meta === undefined) throw new RollcallError('CORRUPT', 'the checkpoint metadata cannot be decoded');
     const [needed, known] = [meta.formatVersion, this.#options.tuning.maxSupportedVersion];
-    if (needed > known) throw newerVersion('the state of the others', { needed, known });
+    if (needed > known) throw newerVersion("the other members' state", { needed, known });
     this.#meta = meta;
     this.#install = await this.#options.store.beginInstall(meta);
   }
@@ -313,7 +312,7 @@ class Transfer {
    */
   async #verify(): Promise<Fetched> {
     if (this.#install === undefined || this.#meta === undefined)
-      throw new RollcallError('CORRUPT', 'the state came without its head');
+      throw new RollcallError('CORRUPT', 'the checkpoint arrived without its metadata');
     const { snapshot } = this.#meta;
     const loading = new LoadingTree(snapshot.index, this.#options.tuning);
     const isWhole = await this.#install.finish(loading);

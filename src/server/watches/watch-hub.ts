@@ -310,7 +310,7 @@ class CatchUp {
     const after = Math.min(...reading.map(({ position }) => position!)) as Revision;
     if (after === this.#tree.revision) return;
     const page = this.#tree.since(after, () => true, BATCHES_PER_PAGE);
-    assert(page !== 'compacted', 'whoever stands before the history starts over');
+    assert(page !== 'compacted', 'watches behind the compact revision must have been resynced');
     const groups = groupByChannel(reading);
     // Responses may be interleaved with events only while no watch is receiving a snapshot.
     const isInOrder =

@@ -156,7 +156,7 @@ export class OriginQueue {
     this.#last++;
     const origin = { member: this.member, boot: this.boot, number: this.#last };
     const version = this.#version();
-    assert(sinceVersion(sender.kind) <= version, 'every member can read what is written');
+    assert(sinceVersion(sender.kind) <= version, 'the command must be readable at the current cluster version');
     encodeCommand({ ...sender, origin }, body, this.#builder.writer, version);
     this.#builder.endEntry();
     this.#slots.push(slot);
@@ -195,9 +195,9 @@ export class OriginQueue {
 
   /** Records that the entry with this request number was applied, and returns its slot. */
   settle(number: number): Slot {
-    assert(number === this.#applied + 1, 'own requests are applied in order');
+    assert(number === this.#applied + 1, "this member's requests must be applied in order");
     const slot = this.#slots.shift();
-    assert(slot !== undefined, 'an applied request has a slot');
+    assert(slot !== undefined, 'an applied request must have a slot');
     this.#applied = number;
     this.#sent = Math.max(this.#sent, number);
     this.#dropApplied();

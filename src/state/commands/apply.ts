@@ -161,7 +161,7 @@ function namespaceProblem(
   const problem = state.closedProblem(root, envelope.identities);
   if (problem !== undefined) return refused('DENIED', problem);
   return isOfCluster === true && root !== ROOT
-    ? refused('DENIED', 'this is about the whole cluster: ask for it in the default namespace')
+    ? refused('DENIED', 'this operation affects the whole cluster: run it in the default namespace')
     : undefined;
 }
 

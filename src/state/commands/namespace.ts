@@ -17,7 +17,7 @@ export function applyCreateNamespace(body: CreateNamespace, work: Work): Outcome
   const root = rootOf(name);
   if (nodes.get(root) !== undefined) return refused('NODE_EXISTS', `namespace ${name}`);
   if (nodes.rootCount >= NAMESPACES_MAX)
-    return refused('TOO_LARGE', `there are ${NAMESPACES_MAX} namespaces: remove others first`);
+    return refused('TOO_LARGE', `the limit of ${NAMESPACES_MAX} namespaces is reached: remove one first`);
   work.createRoot(root);
   work.audit('namespace', `${name} created`, body);
   return DONE;
@@ -64,6 +64,6 @@ function inUse(
   if (left === 0) return undefined;
   return refused(
     'NOT_EMPTY',
-    `namespace ${name} holds ${left} nodes: delete them first, or with it`,
+    `namespace ${name} contains ${left} nodes: delete them first, or remove it recursively`,
   );
 }

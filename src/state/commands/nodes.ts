@@ -138,8 +138,8 @@ export function tooManyIn(top: NodeRecord): Refused | undefined {
   const nodes = countSubtree(top)?.nodes;
   if (nodes !== undefined && nodes <= DELETE_TREE_NODES_MAX) return undefined;
   const holds = nodes === undefined ? `more than ${SUBTREE_WALK_NODES_MAX}` : `${nodes}`;
-  const limit = `at most ${DELETE_TREE_NODES_MAX} go at once`;
-  return refused('TOO_LARGE', `${top.path} holds ${holds} nodes, ${limit}: delete its parts first`);
+  const limit = `at most ${DELETE_TREE_NODES_MAX} can be deleted at once`;
+  return refused('TOO_LARGE', `${top.path} contains ${holds} nodes, ${limit}: delete its subtrees first`);
 }
 
 /** Lists a subtree depth-first, with parents before children and siblings in name order. */
@@ -184,7 +184,7 @@ export function applyForget(body: Forget, work: Work): Removed | Refused {
   if (found.length === 0)
     return refused(
       'NO_NODE',
-      value === NO_INDEX ? `the past of ${path}` : `value ${value} in the past of ${path}`,
+      value === NO_INDEX ? `the value history of ${path}` : `revision ${value} in the value history of ${path}`,
     );
   for (const record of found) past.remove(record);
   work.audit('forget', path, body);

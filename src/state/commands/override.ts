@@ -30,7 +30,7 @@ export function applyOverride(body: SetOverride, work: Work): Done | Refused {
   } else if (overrides.get(path) === undefined && !overrides.hasRoom(work.root)) {
     return refused(
       'TOO_LARGE',
-      `there are ${overrides.size} overrides, and ${OVERRIDES_MAX} is the limit: lift others first`,
+      `there are ${overrides.size} overrides, and ${OVERRIDES_MAX} is the limit: remove some first`,
     );
   } else {
     overrides.set(service, id, { action, actor, reason, until, revision: work.revision });

@@ -29,13 +29,13 @@ function add({ path, limits }: SetQuota, work: Work): Refused | undefined {
   if (!quotas.hasRoom(work.root))
     return refused(
       'TOO_LARGE',
-      `there are ${quotas.size} quotas, and ${QUOTAS_MAX} is the limit: lift others first`,
+      `there are ${quotas.size} quotas, and ${QUOTAS_MAX} is the limit: remove some first`,
     );
   const top = nodes.get(path);
   const count = top === undefined ? { nodes: 0, bytes: 0 } : countSubtree(top, quotas);
   if (count === undefined) {
-    const much = `${path} holds more than ${SUBTREE_WALK_NODES_MAX} nodes that no quota counts`;
-    return refused('TOO_LARGE', `${much}: set quotas on its parts first`);
+    const much = `${path} contains more than ${SUBTREE_WALK_NODES_MAX} nodes that are not under a quota`;
+    return refused('TOO_LARGE', `${much}: set quotas on its subtrees first`);
   }
   quotas.add(path, limits, count);
   return undefined;

@@ -71,7 +71,7 @@ export function ruleMeant(
   if (rule.kind !== 'holder' || token === undefined) return { name, rule };
   const known = state.rights.token(name.slice(TOKEN.length));
   if (known === undefined)
-    return refused('INVALID_ARGUMENT', `there is no token "${token}": make it with these roles`);
+    return refused('INVALID_ARGUMENT', `token "${token}" does not exist: create it with these roles`);
   return { name: token, rule: { ...known, roles: rule.roles } };
 }
 
@@ -117,21 +117,21 @@ function ruleProblem({ name, rule }: NamedRule, { root, state }: Work): Refused 
   if (root !== ROOT && (rule.kind === 'mode' || rule.kind === 'issuer'))
     return refused(
       'INVALID_ARGUMENT',
-      `a rule of kind ${rule.kind} is for all namespaces: write it in the default one`,
+      `a rule of kind ${rule.kind} applies to all namespaces: set it in the default namespace`,
     );
   if (!rights.has(root, rule.kind, name) && !rights.hasRoom(root))
     return refused(
       'TOO_LARGE',
-      `${rights.size} of ${RULES_MAX} rules of access are taken, most of them here: remove some`,
+      `${rights.size} of ${RULES_MAX} access rules are in use, most of them in this namespace: remove some`,
     );
   if (rule.kind === 'role' && name === 'admin')
-    return refused('INVALID_ARGUMENT', 'the role admin may do everything, and cannot be changed');
+    return refused('INVALID_ARGUMENT', 'the admin role has all permissions and cannot be changed');
   const roles = 'roles' in rule ? rule.roles : [];
   const isRole = (role: string) =>
     rights.has(root, 'role', role) || builtInGrants(role) !== undefined;
   const unknown = roles.find((role) => !isRole(role));
   if (unknown === undefined) return undefined;
-  return refused('INVALID_ARGUMENT', `there is no role "${unknown}": make it first`);
+  return refused('INVALID_ARGUMENT', `role "${unknown}" does not exist: create it first`);
 }
 
 function lockOut({ name, rule }: NamedRule, { root, state }: Work): Refused | undefined {
@@ -145,8 +145,8 @@ function lockOut({ name, rule }: NamedRule, { root, state }: Work): Refused | un
 
 function lastAdmin(kind: RuleKind, name: string): string {
   return kind === 'mode'
-    ? 'nobody has the role admin: give it to somebody first'
-    : `nobody but ${name} has the role admin: give it to somebody else first`;
+    ? 'no identity has the admin role: grant it to an identity first'
+    : `${name} is the only identity with the admin role: grant it to another identity first`;
 }
 
 function subjectOf(rule: Rule, name: string): string {

@@ -225,7 +225,7 @@ export class Rights {
     if (held === undefined) return { isAllowed: false, reason: lacking(identities, verb, path) };
     return {
       isAllowed: true,
-      reason: `${held.holder} has role ${held.role}, which may ${held.text}`,
+      reason: `${held.holder} has role ${held.role}, which grants "${held.text}"`,
     };
   }
 

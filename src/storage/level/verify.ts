@@ -62,7 +62,7 @@ async function reading<T>(
 async function readCurrent(file: DiskFile): Promise<string> {
   const text = Buffer.from(await file.read(0, CURRENT_BYTES_MAX)).toString('latin1');
   const name = MANIFEST_NAME.exec(text)?.[1];
-  if (name === undefined) throw new DecodeError('names no manifest');
+  if (name === undefined) throw new DecodeError('does not contain a manifest name');
   return name;
 }
 
@@ -78,7 +78,7 @@ async function readManifest(file: DiskFile): Promise<ReadonlyMap<number, number>
 async function verifyTable(file: DiskFile, bytes: number): Promise<void> {
   const size = await file.size();
   if (size !== bytes || size < FOOTER_BYTES)
-    throw new DecodeError(`has ${size} bytes and not ${bytes}`);
+    throw new DecodeError(`has ${size} bytes, expected ${bytes}`);
   const start = size - FOOTER_BYTES;
   const footer = readFooter(await file.read(start, FOOTER_BYTES), start);
   const index = await readBlock(file, footer.index);
@@ -110,7 +110,7 @@ function* slices(blocks: Iterable<Block>, end: number): Generator<readonly Block
   let at = 0;
   for (const block of blocks) {
     if (block.offset !== at || endOf(block) > end)
-      throw new DecodeError(`the index is wrong about the block at ${at}`);
+      throw new DecodeError(`the index has a wrong entry for the block at offset ${at}`);
     at = endOf(block);
     if (slice.length > 0 && at - slice[0]!.offset > SLICE_BYTES) {
       yield slice;
@@ -135,7 +135,7 @@ async function verifyBlock(stored: Uint8Array, { offset, bytes }: Block): Promis
   const trailer = Buffer.from(stored.buffer, stored.byteOffset + bytes, TRAILER_BYTES);
   const type = trailer[0]!;
   if (masked(sum) !== trailer.readUInt32LE(1) || (type !== PLAIN && type !== SNAPPY))
-    throw new DecodeError(`the block at ${offset} does not match its checksum`);
+    throw new DecodeError(`the block at offset ${offset} does not match its checksum`);
   return type;
 }
 
@@ -193,7 +193,7 @@ export function readFooter(footer: Uint8Array, start: number): Footer {
   const metaindex = readBlockPlace(reader);
   const index = readBlockPlace(reader);
   if (endOf(metaindex) !== index.offset || endOf(index) !== start)
-    reader.fail('the footer points to a wrong place');
+    reader.fail('the footer points to a wrong offset');
   return { metaindex, index };
 }
 

@@ -140,7 +140,7 @@ function writePreamble(preamble: Preamble, writer: ByteWriter): void {
 }
 
 function readPreamble(reader: ByteReader): Preamble {
-  if (reader.varint() !== LOG_FORMAT_VERSION) reader.fail('another version of the log');
+  if (reader.varint() !== LOG_FORMAT_VERSION) reader.fail('unsupported log format version');
   return {
     clusterId: asClusterId(reader.text(TEXT_BYTES_MAX)),
     memberId: asMemberId(reader.text(TEXT_BYTES_MAX)),
@@ -232,8 +232,8 @@ export class LogExtent {
   }
 
   #truncate(from: Index): string | undefined {
-    if (from <= this.#base.index) return `truncation from ${from} into the base`;
-    if (from > this.#lastIndex + 1) return `truncation from ${from} behind the end`;
+    if (from <= this.#base.index) return `truncation from index ${from} is at or before the log base`;
+    if (from > this.#lastIndex + 1) return `truncation from index ${from} is past the end of the log`;
     while (this.#spans.length > 0 && this.#spans.at(-1)!.first >= from) this.#spans.pop();
     const span = this.#spans.at(-1);
     if (span !== undefined) span.last = from - 1;
@@ -245,9 +245,9 @@ export class LogExtent {
 
   #append(run: Run): string | undefined {
     if (run.first !== this.#lastIndex + 1) {
-      return `run from ${run.first} behind index ${this.#lastIndex}`;
+      return `batch starting at index ${run.first} does not follow last index ${this.#lastIndex}`;
     }
-    if (run.term < this.#lastTerm) return `run of term ${run.term} behind term ${this.#lastTerm}`;
+    if (run.term < this.#lastTerm) return `batch of term ${run.term} follows higher term ${this.#lastTerm}`;
     const last = asIndex(run.first + run.count - 1);
     const span = this.#spans.at(-1);
     if (span?.term === run.term) span.last = last;
@@ -258,9 +258,9 @@ export class LogExtent {
   }
 
   #trim(base: SnapshotMeta): string | undefined {
-    if (base.index < this.#base.index) return `base ${base.index} behind ${this.#base.index}`;
-    if (base.index > this.#lastIndex) return `base ${base.index} past ${this.#lastIndex}`;
-    if ((this.#termAt(base.index) ?? base.term) !== base.term) return 'base of another term';
+    if (base.index < this.#base.index) return `new base ${base.index} is before current base ${this.#base.index}`;
+    if (base.index > this.#lastIndex) return `new base ${base.index} is past last index ${this.#lastIndex}`;
+    if ((this.#termAt(base.index) ?? base.term) !== base.term) return 'term of the new base does not match the log';
     this.#base = base;
     this.#spans = this.#spans.filter((span) => span.last > base.index);
     if (base.index === this.#lastIndex) this.#lastTerm = base.term;
@@ -269,7 +269,7 @@ export class LogExtent {
 
   #reset(reset: { base: SnapshotMeta; checkpoint: string; keep: boolean }): string | undefined {
     const { base, checkpoint, keep } = reset;
-    if (base.index < this.#base.index) return `base ${base.index} behind ${this.#base.index}`;
+    if (base.index < this.#base.index) return `new base ${base.index} is before current base ${this.#base.index}`;
     if (keep) {
       const problem = this.#trim(base);
       if (problem === undefined) this.#checkpoint = checkpoint;
@@ -286,8 +286,8 @@ export class LogExtent {
 
   /** Checks that a segment's preamble matches the position at which the previous segment ended. */
   #continueFrom(position: LogPosition): string | undefined {
-    if (position.lastIndex !== this.#lastIndex) return 'a segment does not continue the one before';
-    if (position.base.index !== this.#base.index) return 'a segment has another base';
+    if (position.lastIndex !== this.#lastIndex) return 'segment does not continue the previous segment';
+    if (position.base.index !== this.#base.index) return 'segment has a different log base than the previous segment';
     return undefined;
   }
 

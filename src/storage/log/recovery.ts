@@ -82,7 +82,7 @@ async function checkMarker(disk: Disk): Promise<boolean> {
   if (formatVersion !== LOG_FORMAT_VERSION) {
     throw new RollcallError(
       'NEWER_VERSION',
-      `the log has format ${formatVersion}, and this build reads ${LOG_FORMAT_VERSION}`,
+      `the log has format version ${formatVersion}, but this build reads only version ${LOG_FORMAT_VERSION}`,
     );
   }
   return true;
@@ -319,20 +319,20 @@ class Loader implements Loaded {
   finish(): string | undefined {
     const last = this.segments.at(-1)?.scan;
     if (last === undefined)
-      return this.#mayBeFresh ? undefined : 'the segments of the log are gone';
-    if (last.sealed) return `the log segment behind ${last.tail.number} is missing`;
-    if (!this.replay!.extent.isWhole) return 'entries behind the base are missing';
+      return this.#mayBeFresh ? undefined : 'all log segments are missing';
+    if (last.sealed) return `the log segment after ${last.tail.number} is missing`;
+    if (!this.replay!.extent.isWhole) return 'entries after the log base are missing';
     return undefined;
   }
 
   #check(scan: Scan): string | undefined {
-    if (this.#unfinished) return 'a segment follows one that was never finished';
+    if (this.#unfinished) return 'the previous segment was never fully created';
     const last = this.segments.at(-1)?.scan;
-    if (last?.verdict.type === 'torn') return 'a torn segment is followed by another';
+    if (last?.verdict.type === 'torn') return 'the previous segment ends with a torn write';
     if (scan.verdict.type === 'damaged') return scan.verdict.reason;
     if (scan.preamble === undefined) return this.#checkUnfinished(last);
     if (last !== undefined && scan.previous !== last.tail.previous) {
-      return 'it does not continue the segment before';
+      return 'checksum chain does not continue the previous segment';
     }
     return undefined;
   }

@@ -149,7 +149,7 @@ class Scanner {
     const header = readHeader(this.#bytes, this.#offset, this.#seed);
     if (header === 'fill') return this.#judgeEnd();
     if (header === 'short') return this.#torn();
-    if (header === 'bad') return damaged(`no frame at ${this.#offset}`);
+    if (header === 'bad') return damaged(`no valid frame header at offset ${this.#offset}`);
     const payload = readPayload(this.#bytes, { offset: this.#offset, header }, this.#seed);
     if (payload === undefined) return this.#judgePayload(header);
     return this.#takeFrame(header, payload);
@@ -157,9 +157,9 @@ class Scanner {
 
   #takeFrame(header: FrameHeader, payload: Uint8Array): Verdict | undefined {
     const operations = decodeOperations(payload);
-    if (operations === undefined) return damaged(`unreadable frame at ${this.#offset}`);
+    if (operations === undefined) return damaged(`unreadable frame at offset ${this.#offset}`);
     const problem = this.#checkPlace(header, operations);
-    if (problem !== undefined) return damaged(`${problem} at ${this.#offset}`);
+    if (problem !== undefined) return damaged(`${problem} at offset ${this.#offset}`);
     if (operations[0]?.type === 'seal') this.#sealed = true;
     else this.#previous = header.checksum;
     this.#operations.push(...operations);
@@ -171,10 +171,10 @@ class Scanner {
   }
 
   #checkPlace(header: FrameHeader, operations: readonly Operation[]): string | undefined {
-    if (this.#sealed) return 'frame behind the seal';
+    if (this.#sealed) return 'frame after the seal';
     if (header.number !== this.#frameNumber) return `frame ${header.number} out of order`;
     if (this.#frameNumber === 0) return this.#takePreamble(header, operations[0]);
-    if (header.previous !== this.#previous) return 'frame does not continue the one before';
+    if (header.previous !== this.#previous) return 'frame does not continue the previous frame';
     return undefined;
   }
 
@@ -184,7 +184,7 @@ class Scanner {
     const { owner, number } = this.#expected;
     if (preamble.clusterId !== owner.clusterId) return 'segment of another cluster';
     if (preamble.memberId !== owner.memberId) return 'segment of another member';
-    if (preamble.number !== number) return 'segment under a wrong name';
+    if (preamble.number !== number) return 'segment number does not match the file name';
     this.#preamble = preamble;
     this.#before = header.previous;
     return undefined;
@@ -196,17 +196,17 @@ class Scanner {
    */
   #judgeEnd(): Verdict {
     if (this.#hasFrameFrom(this.#offset + SECTOR_BYTES)) {
-      return damaged(`frame missing at ${this.#offset}`);
+      return damaged(`frame missing at offset ${this.#offset}`);
     }
     return isFill(this.#bytes, this.#offset, this.#bytes.length) ? { type: 'sound' } : this.#torn();
   }
 
   #judgePayload(header: FrameHeader): Verdict {
     const end = this.#offset + frameBytes(header.payloadBytes);
-    if (this.#hasFrameFrom(end)) return damaged(`wrong checksum at ${this.#offset}`);
+    if (this.#hasFrameFrom(end)) return damaged(`wrong checksum at offset ${this.#offset}`);
     const short = end > this.#bytes.length;
     if (short || hasFillSector(this.#bytes, this.#offset, end)) return this.#torn();
-    return damaged(`wrong checksum at ${this.#offset}`);
+    return damaged(`wrong checksum at offset ${this.#offset}`);
   }
 
   #torn(): Verdict {

@@ -214,7 +214,7 @@ export interface Question<Request, Response> {
 const UNCONNECTED =
   /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: $/s;
 
-const OTHER_PORT = 'members do not speak on that port, but on 8656 unless another was set';
+const OTHER_PORT = 'this is not a peer port (the default peer port is 8656)';
 
 /**
  * Makes one unary call to a peer. Rejects with UNAVAILABLE on any failure; use `isDeadlineExceeded`
@@ -294,7 +294,7 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
   });
   let stopWaiting = (): void => {};
   const silent = new Promise<never>((_, reject) => {
-    const text = `no answer within ${timeoutMs} ms`;
+    const text = `timed out after ${timeoutMs} ms`;
     stopWaiting = afterSilence(timeoutMs, () => reject(new RollcallError('UNAVAILABLE', text)));
   });
   try {
@@ -390,7 +390,7 @@ function toChunk({ meta, rows, done }: ChunkMessage): CheckpointChunk {
 function toTransferError(error: unknown): Error {
   if (error instanceof RollcallError) return error;
   const reason = (error as ServiceError).details ?? String(error);
-  return new RollcallError('UNAVAILABLE', `checkpoint transfer: ${reason}`, { cause: error });
+  return new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${reason}`, { cause: error });
 }
 
 type Serve = (request: CheckpointRequest) => AsyncIterable<CheckpointChunk>;

@@ -182,9 +182,9 @@ export class Inlet {
   #take({ kind, payload }: Frame): string | undefined {
     if (kind === 'end') {
       this.#handler.end(decodeEnd(payload));
-      return 'the peer has ended the link';
+      return 'the peer closed the link';
     }
-    if (this.#isGreeted !== (kind !== 'hello')) return 'hello must come first, and once';
+    if (this.#isGreeted !== (kind !== 'hello')) return 'hello must be the first frame and must be sent only once';
     switch (kind) {
       case 'hello':
         return this.#takeHello(payload);
@@ -197,7 +197,7 @@ export class Inlet {
         return void this.#handler.taken(decodeTaken(payload));
       case 'introduction':
       case 'proof':
-        return 'a proof that nobody asked for';
+        return 'unexpected peer authentication frame';
       default:
         return void this.#handler[kind]();
     }
@@ -205,7 +205,7 @@ export class Inlet {
 
   #takeHello(payload: Uint8Array): string | undefined {
     const hello = decodeHello(payload);
-    if (hello === undefined) return 'hello cannot be read';
+    if (hello === undefined) return 'malformed hello frame';
     this.#isGreeted = true;
     return this.#handler.hello(hello);
   }
@@ -218,7 +218,7 @@ export class Inlet {
 
   #takeMessages(payload: Uint8Array): string | undefined {
     const messages = decodePeerMessages(payload);
-    if (messages === undefined) return 'messages cannot be read';
+    if (messages === undefined) return 'malformed messages frame';
     this.#handler.messages(messages);
     return undefined;
   }

@@ -119,7 +119,7 @@ export class FrameReader {
    */
   push(chunk: Uint8Array): string | undefined {
     const bytes = plain(this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]));
-    if (!this.#isGreeted && !isPreface(bytes)) return 'it does not speak as a member';
+    if (!this.#isGreeted && !isPreface(bytes)) return 'the other side does not use the Rollcall peer protocol';
     let offset = this.#isGreeted ? 0 : PREFACE.length;
     this.#isGreeted ||= bytes.length >= offset;
     while (bytes.length >= offset + HEAD_BYTES) {
@@ -127,7 +127,7 @@ export class FrameReader {
       const end = offset + HEAD_BYTES + (length ?? 0);
       if (end > bytes.length) break;
       const frame = length && decodeBody(bytes.subarray(offset + HEAD_BYTES, end));
-      if (!frame) return 'a frame was damaged on the way';
+      if (!frame) return 'a frame was corrupted in transit';
       const problem = this.#take(frame);
       if (problem !== undefined) return problem;
       offset = end;

@@ -78,7 +78,7 @@ export class AcceptedLink {
         this.#ended();
       },
     });
-    this.#stopWaiting = afterSilence(HELLO_TIMEOUT_MS, () => this.end('no hello in time'));
+    this.#stopWaiting = afterSilence(HELLO_TIMEOUT_MS, () => this.end('timed out waiting for hello'));
   }
 
   get peer(): MemberId | undefined {
@@ -147,7 +147,7 @@ export class AcceptedLink {
   #decide({ memberId, name }: PeerHello, isTaken: boolean): void {
     if (this.#wire.isEnded) return;
     if (!isTaken) return this.#admit(memberId);
-    void this.#wire.end(`another process is ${name} (${memberId}) already, and answers`, true);
+    void this.#wire.end(`another running process is already connected as ${name} (${memberId})`, true);
   }
 
   #admit(peer: MemberId): void {

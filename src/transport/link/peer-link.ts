@@ -96,7 +96,7 @@ export class PeerLink {
     this.#dropReportedAt = now;
     this.#options.logger.warn(
       { event: 'peer.slow', ...this.#fields() },
-      'peer is too slow: messages to it are dropped',
+      'peer is too slow; dropping messages to it',
     );
   }
 
@@ -172,7 +172,7 @@ export class PeerLink {
         const fields = { ...this.#fields(), reason: String(problem) };
         this.#options.logger.warn(
           { event: 'peer.resolve_failed', ...fields },
-          "peer's name cannot be resolved: its last place is used",
+          'cannot resolve the host name of a peer; using its last known address',
         );
         this.#isNameLost = true;
       }
@@ -184,7 +184,7 @@ export class PeerLink {
     this.#probe?.cancel();
     this.#upSince = performance.now();
     this.#lastReason = '';
-    this.#options.logger.info(this.#fields(), 'linked to peer');
+    this.#options.logger.info(this.#fields(), 'connected to peer');
     this.#options.handler.connected(this.peer.id);
   }
 
@@ -231,9 +231,9 @@ export class PeerLink {
     if (end.isRefused)
       this.#options.logger.error(
         { event: 'peer.refused', ...fields },
-        'peer and this member refuse each other',
+        'peer connection was rejected',
       );
-    else this.#options.logger.info(fields, 'no link to peer');
+    else this.#options.logger.info(fields, 'not connected to peer');
   }
 
   #fields(): { peer: string; id: MemberId; address: string } {
@@ -363,7 +363,7 @@ export class DialedLink {
       ended: (end) => this.#ended(end),
     });
     this.#wire.hello(options.hello);
-    const giveUp = (): void => this.#wire.giveUp('no hello in time');
+    const giveUp = (): void => this.#wire.giveUp('timed out waiting for hello');
     this.#stopWaiting = afterSilence(HELLO_TIMEOUT_MS, giveUp);
   }
 
@@ -388,7 +388,7 @@ export class DialedLink {
   /** Flushes what was sent and closes the link, without calling `ended`. */
   close(): Promise<void> {
     this.#isClosed = true;
-    return this.#wire.end('the member closes its link');
+    return this.#wire.end('the member closed its link');
   }
 
   #greet(hello: PeerHello): string | undefined {
@@ -416,7 +416,7 @@ export class DialedLink {
     // After a pause of this process, the pong may be waiting in the socket buffer, so let I/O run
     // first.
     setImmediate(() => {
-      if (!this.#isPingAnswered) this.#wire.giveUp('no answer to a ping');
+      if (!this.#isPingAnswered) this.#wire.giveUp('ping timed out');
     });
   }
 

@@ -60,12 +60,12 @@ class Settling {
     const who = `operation ${operation.id} of ${operation.client}`;
     const entry = this.#replay.entryAt.get(revision);
     if (entry === undefined)
-      return this.#problem(LOST, `${who} was acknowledged at ${revision}, where there is nothing`);
+      return this.#problem(LOST, `${who} was acknowledged at revision ${revision}, which has no entry`);
     if (!isSame(operation, entry))
-      return this.#problem(LOST, `${who} was acknowledged at ${revision}, where another change is`);
+      return this.#problem(LOST, `${who} was acknowledged at revision ${revision}, which holds a different write`);
     const { outcome } = operation.seen as { outcome: AppliedEntry['outcome'] };
     const difference = outcomeDifference(outcome, entry.outcome);
-    if (difference !== undefined) this.#problem(LOST, `${who} was told ${difference}`);
+    if (difference !== undefined) this.#problem(LOST, `${who} received a wrong outcome: ${difference}`);
   }
 
   /**
@@ -86,17 +86,17 @@ class Settling {
 
   #checkCount(group: readonly OperationRecord[], entries: readonly AppliedEntry[]): void {
     const [{ id, client, asked }] = group as [OperationRecord];
-    const of = `what operation ${id} of ${client} asked for`;
+    const of = `the write of operation ${id} of ${client}`;
     const must = new Set(group.filter(isDone).map(identity));
     const may = new Set(group.filter((one) => !isPromisedNot(one)).map(identity));
     const took = entries.filter(({ outcome }) => outcome.type !== 'refused').length;
     const kind = asked.type === 'change' && asked.body.kind;
     if (took < must.size)
-      this.#problem(LOST, `${of} was acknowledged ${must.size} times and applied ${took}`);
+      this.#problem(LOST, `${of} was acknowledged ${must.size} times but applied ${took} times`);
     // Session opens and attaches may be resent any number of times.
     if (took <= may.size || kind === 'openSession' || kind === 'attachSession') return;
     const rule = may.size === 0 ? NOT_APPLIED : TWICE;
-    this.#problem(rule, `${of} may have been applied ${may.size} times, and was ${took}`);
+    this.#problem(rule, `${of} could be applied at most ${may.size} times but was applied ${took} times`);
   }
 
   /**
@@ -108,7 +108,7 @@ class Settling {
     const sessions = new Set(changes.filter(({ seq }) => seq > 0).map(({ session }) => session));
     for (const [key, { session, seq, revision }] of this.#bySeq)
       if (seq > 0 && sessions.has(session) && !asked.has(key))
-        this.#problem(LOST, `nobody asked for ${key}, applied at ${revision}`);
+        this.#problem(LOST, `${key} was applied at revision ${revision} but no client requested it`);
   }
 
   #problem(rule: string, text: string): void {

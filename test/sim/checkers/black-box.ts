@@ -33,8 +33,8 @@ export function sample(history: History, stepsMax = STEPS_MAX): Sampled {
     else operations += steps.length;
     if (verdict?.type !== 'violation') continue;
     const stuck = verdict.stuck.map(({ id }) => id).slice(0, 8);
-    const where = `${directories.slice(0, 4).join(', ')}: no order explains what was seen`;
-    violations.push({ rule: RULE, text: `${where}; none goes past operations ${stuck.join()}` });
+    const where = `${directories.slice(0, 4).join(', ')}: no linearization explains the observed results`;
+    violations.push({ rule: RULE, text: `${where}; the search is stuck at operations ${stuck.join()}` });
   }
   return { parts: parts.length, operations, undecided, violations };
 }

@@ -21,7 +21,7 @@ export const deadSessions: Checker = (history) => {
     if (!alive.has(id)) return [];
     const silentMs = endMs - Math.max(healedMs, deadMs(session));
     if (silentMs <= timeoutMs * (1 + RATE_ERROR) + SLACK_MS) return [];
-    const text = `session ${id} of ${client} (${timeoutMs} ms) lives, and nobody for ${silentMs} ms`;
+    const text = `session ${id} of ${client} (timeout ${timeoutMs} ms) is still alive after ${silentMs} ms without a heartbeat`;
     return [{ rule: 'I13 dead sessions', text }];
   });
 };

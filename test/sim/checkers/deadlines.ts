@@ -19,7 +19,7 @@ export const deadlines: Checker = (history) => {
     const endMs =
       operation.endMs ?? Math.min(history.endMs, diedMs.get(operation.client) ?? Infinity);
     if (endMs <= dueMs) continue;
-    const how = operation.endMs === undefined ? 'is open' : 'ended';
+    const how = operation.endMs === undefined ? 'is still open' : 'ended';
     const text = `operation ${operation.id} of ${operation.client} ${how} after ${late(operation, endMs)}`;
     found.push({ rule: RULE, text });
   }
@@ -31,7 +31,7 @@ function dueOf({ startMs, timeoutMs }: OperationRecord): number {
 }
 
 function late({ startMs, timeoutMs }: OperationRecord, endMs: number): string {
-  return `${(endMs - startMs).toFixed(0)} ms, and was to wait ${timeoutMs}`;
+  return `${(endMs - startMs).toFixed(0)} ms, but its timeout was ${timeoutMs} ms`;
 }
 
 /** Returns when each client died, as recorded for the client or for any of its sessions. */

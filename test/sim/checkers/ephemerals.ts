@@ -61,15 +61,15 @@ class Owners {
   #checkMaker({ path, stat: { owner }, revision }: TreeEvent): void {
     const end = owner === 0 ? undefined : this.#ended.get(owner);
     if (end !== undefined && end.revision < revision)
-      this.#problem(`${path} belongs to ${owner} at ${revision}, which ended at ${end.revision}`);
+      this.#problem(`${path} is owned at revision ${revision} by session ${owner}, which ended at ${end.revision}`);
   }
 
   #gone({ path, cause, revision, stat: { owner } }: TreeEvent): number {
-    if (!CAUSES.has(cause)) this.#problem(`${path} vanished at ${revision} by ${cause}`);
+    if (!CAUSES.has(cause)) this.#problem(`${path} was deleted at revision ${revision} with the disallowed cause ${cause}`);
     const isEnd = cause === 'expiry' || cause === 'grace' || cause === 'revoke';
     const end = this.#ended.get(owner);
     if (isEnd && (end?.revision !== revision || end.cause !== cause))
-      this.#problem(`${path} vanished at ${revision} by ${cause}, and its session did not end`);
+      this.#problem(`${path} was deleted at revision ${revision} with cause ${cause}, but its session did not end`);
     return owner;
   }
 
@@ -77,7 +77,7 @@ class Owners {
     if (this.#ended.get(owner)?.revision !== revision) return;
     const [left] = this.#paths.get(owner) ?? [];
     if (left !== undefined)
-      this.#problem(`${left} is there after ${revision}, when its session ${owner} ended`);
+      this.#problem(`${left} still exists after revision ${revision}, at which its session ${owner} ended`);
   }
 
   /** Reports the nodes of ended sessions for which no delete event was emitted. */

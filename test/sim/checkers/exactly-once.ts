@@ -41,8 +41,8 @@ export function hasResult({ seen }: OperationRecord): boolean {
 function differenceOf(a: OperationRecord, b: OperationRecord): string | undefined {
   if (a.seen?.type !== 'outcome' || b.seen?.type !== 'outcome') return undefined;
   const isReused = b.seen.outcome.type === 'refused' && b.seen.outcome.code === 'SEQ_REUSED';
-  if (isReused) return a.asked === b.asked ? 'the same request was called another' : undefined;
+  if (isReused) return a.asked === b.asked ? 'an identical retry was rejected as a different request' : undefined;
   if (a.seen.revision !== b.seen.revision)
-    return `the result of ${a.seen.revision} and that of ${b.seen.revision}`;
+    return `results have different revisions: ${a.seen.revision} and ${b.seen.revision}`;
   return outcomeDifference(b.seen.outcome, a.seen.outcome);
 }

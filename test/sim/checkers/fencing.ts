@@ -42,9 +42,9 @@ function holders(grants: readonly GrantRecord[], untilMs: Until): Violation[] {
   let newest: GrantRecord | undefined;
   for (const grant of grants) {
     if (longest !== undefined && untilMs(longest) > grant.grantedMs)
-      found.push({ rule: HOLDERS, text: `${nameOf(longest)} and ${nameOf(grant)}, at once` });
+      found.push({ rule: HOLDERS, text: `${nameOf(longest)} and ${nameOf(grant)} were held at the same time` });
     if (newest !== undefined && compareTokens(grant.token, newest.token) <= 0)
-      found.push({ rule: TOKENS, text: `${nameOf(newest)}, then ${nameOf(grant)}` });
+      found.push({ rule: TOKENS, text: `token did not increase: ${nameOf(newest)}, then ${nameOf(grant)}` });
     else newest = grant;
     if (longest === undefined || untilMs(grant) > untilMs(longest)) longest = grant;
   }
@@ -63,9 +63,9 @@ function atRegister(grants: readonly GrantRecord[], untilMs: Until): Violation[]
   for (const { grant, atMs, accepted } of uses) {
     const isOld = newest !== undefined && compareTokens(grant.token, newest.token) < 0;
     if (accepted && isOld)
-      found.push({ rule: REGISTER, text: `${nameOf(grant)}, taken after ${nameOf(newest!)}` });
+      found.push({ rule: REGISTER, text: `${nameOf(grant)} was accepted after ${nameOf(newest!)}` });
     if (!accepted && atMs < untilMs(grant))
-      found.push({ rule: REGISTER, text: `${nameOf(grant)}, turned away while it was held` });
+      found.push({ rule: REGISTER, text: `${nameOf(grant)} was rejected while it was held` });
     if (accepted && !isOld) newest = grant;
   }
   return found;

@@ -70,7 +70,7 @@ export function setUp({
 export function failure(call: Promise<unknown>): Promise<RollcallError> {
   return call.then(
     () => {
-      throw new Error('it was expected to fail');
+      throw new Error('expected the call to fail, but it succeeded');
     },
     (error) => error,
   );

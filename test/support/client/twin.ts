@@ -229,7 +229,7 @@ class TwinChannel implements Channel {
     member.asked.push(path);
     if (member.isHung) return never(terms);
     const answer = member.answers.get(path);
-    if (answer === undefined) throw new RollcallError('UNIMPLEMENTED', 'not in the twin');
+    if (answer === undefined) throw new RollcallError('UNIMPLEMENTED', 'not implemented by the fake cluster');
     return (await answer(request)) as Response;
   }
 

@@ -43,12 +43,12 @@ export async function fetched(
   tool: string,
   fetch: () => Promise<readonly string[]>,
 ): Promise<Found> {
-  if (!has(tool)) return `not here: ${tool}`;
+  if (!has(tool)) return `${tool} is not installed`;
   try {
     return await fetch();
   } catch (error) {
     const { stderr = '', message } = error as { stderr?: string; message: string };
-    return `${tool} could not fetch it: ${stderr.trim().split('\n').at(-1) || message}`;
+    return `${tool} could not install the program: ${stderr.trim().split('\n').at(-1) || message}`;
   }
 }
 

@@ -20,7 +20,7 @@ const { TARGETS } = await import('../../fuzz/targets/index.js');
 const targets = TARGETS.filter(({ name }) => only === undefined || name === only);
 if (targets.length === 0) {
   process.stderr.write(
-    `no target ${only}: there are ${TARGETS.map(({ name }) => name).join(', ')}\n`,
+    `unknown target ${only}; the targets are ${TARGETS.map(({ name }) => name).join(', ')}\n`,
   );
   process.exit(2);
 }

@@ -1,7 +1,7 @@
-"""What a program in another language does with nothing but grpcio: hold a place, read, subscribe.
+"""Test client that uses only grpcio, without an SDK, to register, read and subscribe.
 
 usage: roll.py GENERATED HOST:PORT hold SERVICE PORT | read SERVICE | subscribe SERVICE | tree PATH
-Prints one JSON object a line.
+Prints one JSON object per line.
 """
 
 import json

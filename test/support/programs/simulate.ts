@@ -76,9 +76,9 @@ async function runTwice(seed: number): Promise<boolean> {
   const trace = once.traceHash.toString(16).padStart(8, '0');
   const ran = `${(virtualMs / 1_000).toFixed(1)} s, ${events} events, ${operations} operations`;
   process.stdout.write(`seed ${seed}: ${ran}, revision ${revision}, trace ${trace}\n`);
-  process.stdout.write(isSame ? 'run again: the same trace\n' : 'run again: ANOTHER TRACE\n');
-  if (shown.length > 0) process.stdout.write(`it breaks a promise:\n${shown.join('')}`);
-  else process.stdout.write('it keeps every promise\n');
+  process.stdout.write(isSame ? 'second run: same trace\n' : 'second run: DIFFERENT TRACE\n');
+  if (shown.length > 0) process.stdout.write(`invariant violations:\n${shown.join('')}`);
+  else process.stdout.write('no invariant violations\n');
   return isSame && shown.length === 0;
 }
 

@@ -97,7 +97,7 @@ class Soak {
     const finding = await run.finish().catch((error: unknown) => String(error));
     const problems =
       typeof finding === 'string'
-        ? [`it does not come to rest: ${finding}`, ...nemesis.problems]
+        ? [`the cluster did not settle: ${finding}`, ...nemesis.problems]
         : await this.#judge(finding, nemesis);
     this.#progress(problems);
     if (problems.length > 0) await this.#keep(finding, problems);
@@ -171,7 +171,7 @@ class Soak {
       writeFileSync(join(folder, `${name}.log`), `${log}\n${metrics}`);
     }
     for (const problem of problems.slice(0, PROBLEMS_SHOWN)) print(`  ${problem}`);
-    print(`data, history, faults and logs of this window: ${folder}`);
+    print(`saved this window's data, history, faults and logs to ${folder}`);
   }
 
   #summarize(): void {
@@ -181,9 +181,9 @@ class Soak {
     const { outcome = 0, answer = 0, unknown = 0 } = Object.fromEntries(this.#outcomes);
     const refused = this.#outcomes.get('not-applied') ?? 0;
     print(
-      `calls       ${this.#operations}: ${outcome + answer} answered, ${refused} without effect, ${unknown} unknown`,
+      `calls       ${this.#operations}: ${outcome + answer} completed, ${refused} not applied, ${unknown} unknown`,
     );
-    print(`watches     ${this.#events} batches of events, snapshots and marks`);
+    print(`watches     ${this.#events} event batches, snapshots and bookmarks`);
     print(`revision    ${this.#base.revision}`);
     const faults = [...this.#faults].sort(([a], [b]) => (a < b ? -1 : 1));
     for (const [i, [kind, count]] of faults.entries())
@@ -208,7 +208,7 @@ function describe(samples: readonly Sample[]): string {
   const text = `${mib(first)} and ${first.usage.descriptors} descriptors, at the end ${mib(last)} and ${last.usage.descriptors}`;
   const own = samples.filter(({ pid }) => pid === last.pid);
   if (last.atMs - own[0]!.atMs < SLOPE_MS_MIN) return text;
-  return `${text}; ${slopeMibPerHour(own).toFixed(1)} MiB an hour beside history, over ${own.length} windows of one process`;
+  return `${text}; ${slopeMibPerHour(own).toFixed(1)} MiB/h growth excluding event history, over ${own.length} windows of one process`;
 }
 
 /** Returns the memory growth rate, excluding the event history, by least-squares regression. */

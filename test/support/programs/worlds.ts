@@ -32,11 +32,11 @@ function show(bounds: Bounds, found: ReturnType<typeof search>): void {
   const { states, transitions, depth, seconds, isComplete, problems, trace } = found;
   const rate = Math.round(states / seconds);
   const counts = `${states} states, ${transitions} transitions, depth ${depth}`;
-  const extent = isComplete ? 'all of it' : 'NOT all of it';
+  const extent = isComplete ? 'search complete' : 'search INCOMPLETE';
   process.stdout.write(`${bounds.name}: ${describeBounds(bounds)}\n`);
   process.stdout.write(`  ${counts}, ${seconds.toFixed(1)} s, ${rate} states/s, ${extent}\n`);
   if (problems.length === 0) return;
-  process.stdout.write(`  breaks: ${problems.join('; ')}\n`);
+  process.stdout.write(`  violations: ${problems.join('; ')}\n`);
   for (const [i, line] of trace.entries()) process.stdout.write(`  ${i + 1}. ${line}\n`);
 }
 

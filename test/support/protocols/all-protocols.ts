@@ -75,7 +75,7 @@ export async function startMembers(size: number) {
     const deadline = performance.now() + PATIENCE_MS;
     let advancedMs = 0;
     for (; !(await isTrue()); advancedMs += STEP_MS) {
-      if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+      if (performance.now() > deadline) throw new Error(`timed out waiting for: ${isTrue}`);
       await time.advance(STEP_MS);
     }
     return advancedMs;

@@ -31,7 +31,7 @@ export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0
     connections: new Connections(),
     questions: {
       answerWith: () => {},
-      ask: () => Promise.reject(new Error('the HTTP door asks no other member')),
+      ask: () => Promise.reject(new Error('the fake member cannot forward requests to other members')),
     },
     isUnrouted: () => true,
     readers: { heard: () => {}, waitMs: () => 250 },
@@ -40,7 +40,7 @@ export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0
     status: () => ({ self: { name: 'r1' }, ...status }) as ServiceStatus,
     members: () => [],
     callers: () => {
-      throw new Error('the HTTP door shows no callers');
+      throw new Error('the fake member cannot list subscribers');
     },
     calls: () => ({
       services: [],
@@ -53,10 +53,10 @@ export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0
     timeline: () => ({ since: 0, events: [] }),
     changeMembers: () => {},
     backup: () => {
-      throw new Error('the HTTP door takes no backups');
+      throw new Error('the fake member cannot take backups');
     },
     attach: () => {
-      throw new Error('the HTTP door attaches nothing');
+      throw new Error('the fake member cannot attach clients');
     },
   };
   return { service, metrics, registry: metrics.registry, logger, time: systemTime, listen };

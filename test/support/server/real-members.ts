@@ -97,7 +97,7 @@ export function coreOf({ service }: RunningMember): Core {
 export async function until(holds: () => boolean, timeoutMs = PATIENCE_MS): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   while (!holds()) {
-    if (performance.now() > deadline) throw new Error(`never: ${holds}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting for: ${holds}`);
     await sleep(10);
   }
 }

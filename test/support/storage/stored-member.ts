@@ -141,9 +141,9 @@ async function recover(storage: MemberStorage, stored: Stored): Promise<Start> {
     : stored.votes.slice(-1);
   const isKnownVote = votes.some(isSame(recovered.hardState));
   const bad = [
-    isLoadedBad ? `a state at ${meta.index} that never was` : undefined,
-    isReplayedBad || !replayed ? `entries up to ${tree.revision} that never were` : undefined,
-    isKnownVote ? undefined : `a vote that never was: ${JSON.stringify(recovered.hardState)}`,
+    isLoadedBad ? `the checkpoint at index ${meta.index} differs from the stored state` : undefined,
+    isReplayedBad || !replayed ? `the entries up to index ${tree.revision} differ from the stored log` : undefined,
+    isKnownVote ? undefined : `recovered a vote that was never stored: ${JSON.stringify(recovered.hardState)}`,
   ].find((text) => text !== undefined);
   const reason = quarantine ?? said.join('; ');
   return {

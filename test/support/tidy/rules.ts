@@ -44,9 +44,9 @@ const BANNED_NAMES: readonly Ban[] = [
  * suppressed checks.
  */
 const BANNED_TEXT: readonly Ban[] = [
-  { pattern: /\b(TODO|FIXME|XXX|HACK)\b/, instead: 'doing it, or a line in docs' },
+  { pattern: /\b(TODO|FIXME|XXX|HACK)\b/, instead: 'a real fix, or a note in docs' },
   { pattern: /(^|[\s'"`(])\/(work|home|Users)\//, instead: 'a path relative to the repository' },
-  { pattern: /@ts-(ignore|nocheck)|eslint-disable/, instead: 'a type that is true' },
+  { pattern: /@ts-(ignore|nocheck)|eslint-disable/, instead: 'a correct type' },
 ];
 
 const BANNED_IN_SRC: readonly Ban[] = [
@@ -71,14 +71,14 @@ const VAGUE_FILE = /(^|\/)(utils?|helpers?|common|misc|shared|manager)\.\w+$/;
 
 export function fileNameProblems(path: string): string[] {
   const name = posix.basename(path);
-  if (VAGUE_FILE.test(path)) return [`${path}: name the one thing it owns`];
+  if (VAGUE_FILE.test(path)) return [`${path}: the file name is too vague; name it after its one responsibility`];
   return name === name.toLowerCase() ? [] : [`${path}: file names are lower case`];
 }
 
 /** Checks that a file starts with a header comment that states its responsibility. */
 export function headerProblems(path: string, source: string): string[] {
   const text = source.replace(/^#!.*\n/, '').trimStart();
-  return /^(\/\*\*|\/\/)/.test(text) ? [] : [`${path}: opens without saying what it owns`];
+  return /^(\/\*\*|\/\/)/.test(text) ? [] : [`${path}: has no header comment`];
 }
 
 const FOCUSED = /\b(?:it|test|describe|suite)(?:\.\w+)*\.(only|skip|todo|fails|skipIf|runIf)\b/;

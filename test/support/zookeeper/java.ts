@@ -38,7 +38,7 @@ export const classPath = (...folders: string[]): string =>
 export function missingForJava(): string | undefined {
   const commands = ['java', 'javac'].filter((it) => !has(it));
   const missing = [...commands, ...LIBRARIES.filter((path) => !existsSync(path))];
-  return missing.length === 0 ? undefined : `not here: ${missing.join(', ')}`;
+  return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`;
 }
 
 /** Compiles all Java test programs into a temporary directory, which the caller must remove. */

@@ -16,7 +16,7 @@ const DRIVERS = fileURLToPath(new URL('../programs/zookeeper', import.meta.url))
 /** Returns a message that lists the missing tools, or undefined if none is missing. */
 export function missingForMaven(): string | undefined {
   const missing = ['java', 'javac', 'mvn'].filter((it) => !has(it));
-  return missing.length === 0 ? undefined : `not here: ${missing.join(', ')}`;
+  return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`;
 }
 
 export interface Fetched {
@@ -40,7 +40,7 @@ export async function fetchJars(pom: string, folder: string): Promise<Jars> {
     await promisify(execFile)('mvn', ['-q', '-B', '-f', pom, ...goal]);
   } catch (error) {
     const { stdout } = error as { stdout: string };
-    return { missing: `Maven could not fetch what ${pom} names: ${stdout.split('\n')[0]}` };
+    return { missing: `Maven could not fetch the dependencies of ${pom}: ${stdout.split('\n')[0]}` };
   }
   return { classPath: `${folder}:${readFileSync(list, 'utf8')}` };
 }

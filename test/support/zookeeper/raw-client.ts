@@ -187,7 +187,7 @@ export class RawClient {
 
   #answer(reader: WireReader, xid: number, zxid: bigint, error: number): void {
     const asked = this.#waiting.shift();
-    if (asked === undefined) throw new Error(`an answer to nothing, numbered ${xid}`);
+    if (asked === undefined) throw new Error(`received a response with xid ${xid} but no request is pending`);
     const { nameSession } = this.#listener;
     const isSuccess = error === 0;
     this.#isUnproven = error === AUTH_FAILED || error === UNIMPLEMENTED;

@@ -69,7 +69,7 @@ async function obey([verb, what]: readonly string[], scene: Scene): Promise<void
     await Promise.all([...killed].map((port) => ensemble.start(port)));
     killed.clear();
   } else if (verb === 'freeze') await freezeUntilGone(what!, scene);
-  else throw new Error(`asked to ${verb} ${what}`);
+  else throw new Error(`unknown fault request: ${verb} ${what}`);
 }
 
 async function victims(what: string, { ensemble, killed }: Scene): Promise<readonly number[]> {

@@ -96,7 +96,7 @@ export class WireReader {
   }
 
   #take(length: number): Buffer {
-    if (length > this.rest) throw new Error(`a message ends ${length - this.rest} bytes early`);
+    if (length > this.rest) throw new Error(`message is truncated by ${length - this.rest} bytes`);
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);
   }

@@ -33,37 +33,37 @@ import type { Stretch } from './thread.js';
 import { Crew } from './worker-pool.js';
 
 export function addBench(program: Command): void {
-  const group = program.child('bench', 'put load on a cluster and measure how it performs');
+  const group = program.child('bench', 'run a load test against a cluster and measure its performance');
   addKind(group, 'performance', hold, 1_000)
-    .description('hold a rate and report latencies')
-    .duration('--for <duration>', 'for this long', 30_000)
+    .description('send requests at a constant rate and report latencies')
+    .duration('--for <duration>', 'duration of the test', 30_000)
     .examples([
-      ['', 'a fleet of 50 servers and 1000 requests a second'],
-      ['fleet.yaml --rate 200', 'what you expect of your own fleet'],
+      ['', 'simulate 50 servers and 1000 req/s'],
+      ['fleet.yaml --rate 200', 'use a scenario that models your own servers'],
     ]);
   addKind(group, 'load', raise, 500)
-    .description('raise the rate until the cluster no longer keeps up, and say what limits it')
-    .duration('--every <duration>', 'raise the rate by a quarter after this long', 5_000)
-    .examples([['', 'the highest rate that it keeps up with']]);
+    .description('increase the rate until the cluster saturates, and report the bottleneck')
+    .duration('--every <duration>', 'increase the rate by 25% at this interval', 5_000)
+    .examples([['', 'find the highest sustainable rate']]);
   addKind(group, 'stress', endure, 500)
-    .description('hold a rate for long and report whether memory or latency grows')
-    .duration('--for <duration>', 'for this long', 3_600_000)
-    .duration('--every <duration>', 'report this often', 60_000)
-    .examples([['--for 10m --every 10s', 'a line every ten seconds, then the drift']]);
+    .description('run a soak test and report whether memory or latency grows')
+    .duration('--for <duration>', 'duration of the test', 3_600_000)
+    .duration('--every <duration>', 'reporting interval', 60_000)
+    .examples([['--for 10m --every 10s', 'report every 10 s, then show the overall change']]);
   group.examples([
-    ['performance --rate 2000', 'percentiles at 2000 requests a second'],
-    ['load', 'more and more, until the cluster no longer keeps up'],
-    ['stress --rate 1000 --for 8h', 'does anything grow, or get slower?'],
+    ['performance --rate 2000', 'latency percentiles at 2000 req/s'],
+    ['load', 'increase the rate until the cluster saturates'],
+    ['stress --rate 1000 --for 8h', 'check for memory or latency growth'],
   ]);
   group.addHelpText('after', SCENARIO_HELP);
 }
 
 const SCENARIO_HELP = `
 A scenario is a YAML file. These are the defaults:
-  services: 10       # each with
-  instances: 5       # servers with a connection and a session, kept alive all the time
-  bytes: 100         # of data in the nodes that are read and written
-  mix:               # shares of the requests
+  services: 10       # number of services
+  instances: 5       # servers per service, each with its own connection and session
+  bytes: 100         # data size of the nodes that are read and written
+  mix:               # relative weights of the operations
     list: 45
     get: 30
     set: 19
@@ -72,7 +72,7 @@ A scenario is a YAML file. These are the defaults:
     deploy: 0.3
     crash: 0.1
 
-What is timed, counted from when each request was due:
+Operations (latency is measured from the scheduled start of each request):
 ${Object.entries(OPERATIONS)
   .map(([name, what]) => `  ${name.padEnd(10)} ${what}`)
   .join('\n')}`;
@@ -95,7 +95,7 @@ function addKind(group: Command, name: string, run: Kind, perSecond: number): Co
   return group
     .command(name)
     .argument('[scenario]', 'YAML file; default: see below')
-    .option('--rate <n>', 'requests a second', parseAtLeastOne, perSecond)
+    .option('--rate <n>', 'requests per second', parseAtLeastOne, perSecond)
     .output()
     .action(async (file: string | undefined, flags: BenchFlags, command: Command) => {
       await withBench(command, await readScenario(file), (measure) => run(measure, flags));
@@ -116,7 +116,7 @@ async function hold(measure: Measure, flags: BenchFlags): Promise<void> {
  * known.
  */
 function notHeld(perSecond: number, { outcome, cost }: Measured): Exit {
-  const message = `the cluster cannot keep up with ${perSecond} requests a second`;
+  const message = `the cluster cannot sustain ${perSecond} req/s`;
   return new Failure(message, `limited by: ${describeLimit(outcome, cost)}`);
 }
 
@@ -141,7 +141,7 @@ async function raise(measure: Measure, { rate, every, output }: BenchFlags): Pro
     const limit = describeLimit(outcome, cost);
     await printOutcome(knee.outcome, output, { knee: knee.perSecond, limit });
     if (!isDataFormat(output)) {
-      printLine(`\nhighest  ${knee.perSecond} requests a second`);
+      printLine(`\nhighest  ${knee.perSecond} req/s`);
       printLine(`limit    ${limit}`);
     }
     return;
@@ -184,9 +184,9 @@ function driftOf(stretches: readonly Measured[]) {
 function describeDrift({ p99Ms, members }: Drift): string[] {
   const [first, last] = p99Ms;
   const rows = members.map(({ name, residentBytes: [then, now] }) => {
-    return `${name.padEnd(8)} ${describeSize(then)} at first, ${describeSize(now)} at last`;
+    return `${name.padEnd(8)} ${describeSize(then)} at start, ${describeSize(now)} at end`;
   });
-  return ['', `p99      ${ms(first)} at first, ${ms(last)} at last`, ...rows];
+  return ['', `p99      ${ms(first)} at start, ${ms(last)} at end`, ...rows];
 }
 
 /** A row of the final results table: the throughput and latency percentiles of one operation. */
@@ -203,7 +203,7 @@ const figure = (title: string, value: (row: Row) => string): Column<Row> => ({
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'OPERATION', value: ({ operation }) => operation },
-  figure('PER SECOND', ({ perSecond }) => digits(perSecond)),
+  figure('REQ/S', ({ perSecond }) => digits(perSecond)),
   figure('P50', ({ p50Ms }) => ms(p50Ms)),
   figure('P90', ({ p90Ms }) => ms(p90Ms)),
   figure('P99', ({ p99Ms }) => ms(p99Ms)),
@@ -279,7 +279,7 @@ const PROCESSES_MIN = 50;
 async function readScenario(file: string | undefined): Promise<Scenario> {
   if (file === undefined) return DEFAULT_SCENARIO;
   const text = await readFile(file, 'utf8').catch((error: Error) => {
-    throw new UsageError(`${file}: ${error.message}`, 'name a YAML file that this user can read');
+    throw new UsageError(`${file}: ${error.message}`, 'specify a YAML file that this user can read');
   });
   return parseScenario(text);
 }
@@ -300,7 +300,7 @@ async function withBench(
     const over = new AbortController();
     try {
       const servers = scenario.services * scenario.instances;
-      note(`${count(servers, 'server')} of ${count(scenario.services, 'service')} start`);
+      note(`starting ${count(servers, 'server')} of ${count(scenario.services, 'service')}`);
       await Promise.race([run(), interrupted(over.signal)]);
     } finally {
       over.abort();
@@ -336,13 +336,13 @@ function checkLimits({ services, instances }: Scenario): void {
   const files = services * instances * CONNECTIONS + FILES_BESIDES;
   const filesMax = descriptorLimit();
   if (filesMax !== undefined && files > filesMax) {
-    const message = `${files} files would be open at once, ${filesMax} are allowed`;
-    throw new Failure(message, `\`ulimit -n ${files}\`, or fewer instances`);
+    const message = `the benchmark needs ${files} open files, but the limit is ${filesMax}`;
+    throw new Failure(message, `run \`ulimit -n ${files}\`, or use fewer instances`);
   }
   const processesMax = systemLimit('Max processes');
   if (processesMax !== undefined && processesMax < PROCESSES_MIN) {
-    const message = `only ${processesMax} processes are allowed`;
-    throw new Failure(message, `\`ulimit -u ${PROCESSES_MIN}\` or more`);
+    const message = `the process limit of ${processesMax} is too low`;
+    throw new Failure(message, `raise it to at least \`ulimit -u ${PROCESSES_MIN}\``);
   }
 }
 

@@ -146,7 +146,7 @@ export class Fleet {
   /** Returns the client of the next server, in round-robin order. */
   get #client(): Client {
     const server = this.#servers[this.#turn++ % this.#servers.length];
-    if (server === undefined) throw new RollcallError('NO_INSTANCE', 'no server is left');
+    if (server === undefined) throw new RollcallError('NO_INSTANCE', 'no simulated server is left');
     return server.client;
   }
 
@@ -181,7 +181,7 @@ export class Fleet {
 
   async #deploy(): Promise<void> {
     const former = this.#servers.shift();
-    if (former === undefined) throw new RollcallError('NO_INSTANCE', 'all servers are replaced');
+    if (former === undefined) throw new RollcallError('NO_INSTANCE', 'all simulated servers are already being replaced');
     try {
       this.#servers.push(await this.#start());
     } catch (error) {

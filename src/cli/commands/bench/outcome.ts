@@ -84,7 +84,7 @@ export function failedOf({ failures, unsent }: Outcome): number {
 export function describeFailed(outcome: Outcome): string {
   const { failures, unsent } = outcome;
   const parts = [...failures].map(([code, count]) => `${count} ${code}`);
-  if (unsent > 0) parts.push(`${unsent} not even sent`);
+  if (unsent > 0) parts.push(`${unsent} not sent`);
   return parts.length === 0 ? 'none failed' : `failed: ${parts.join(', ')}`;
 }
 
@@ -195,20 +195,20 @@ const DISK_FULL = 0.8;
 /** Describes the resource that limited throughput, as far as the collected metrics show. */
 export function describeLimit(outcome: Pick<Outcome, 'busy'>, cost: Cost): string {
   if (isOwnLimit(outcome)) {
-    return `the load generator: its event loops are ${percent(outcome.busy)} busy; give it more processors, or run several`;
+    return `the load generator: its event loops are ${percent(outcome.busy)} busy; give it more CPUs, or run several generators`;
   }
   const busiest = cost.members.toSorted((a, b) => b.cores - a.cores)[0];
   if (busiest !== undefined && busiest.cores > CORE_FULL) {
-    return `${busiest.name}, the ${busiest.role}: its processor, ${percent(busiest.cores)} of a core`;
+    return `${busiest.name}, the ${busiest.role}: its CPU, ${percent(busiest.cores)} of a core`;
   }
   const slowest = cost.members.toSorted((a, b) => b.disk - a.disk)[0];
   if (slowest !== undefined && slowest.disk > DISK_FULL) {
     return `${slowest.name}, the ${slowest.role}: its disk, ${percent(slowest.disk)} of the time in fsync`;
   }
   if (cost.machine > MACHINE_FULL) {
-    return `the processors of this machine, ${percent(cost.machine)} busy: members that run here share them`;
+    return `the CPUs of this machine, ${percent(cost.machine)} busy: local members share them with the load generator`;
   }
-  return 'unknown: nothing measured here is at its limit; check the network and the machines of the members';
+  return "unknown: no measured resource is saturated; check the network and the members' machines";
 }
 
 export const percent = (share: number): string => `${Math.round(share * 100)} %`;

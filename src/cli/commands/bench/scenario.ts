@@ -13,13 +13,13 @@ import { UsageError } from '../../errors.js';
  * description.
  */
 export const OPERATIONS = {
-  get: 'read a node, linearizable',
-  set: 'write a node, durable at a majority',
+  get: 'linearizable read of a node',
+  set: 'write a node, until it is durable on a majority',
   list: 'list the instances of a service',
-  subscribe: 'open a view of a service, until it is live',
+  subscribe: 'subscribe to a service, until the view is live',
   boot: 'start a server, until it is registered',
-  deploy: 'replace a server, until the new one is registered and the old one gone',
-  crash: 'start a server and kill it, until a subscriber hears that it left',
+  deploy: 'replace a server, until the new one is registered and the old one is not',
+  crash: 'start a server and kill it, until a subscriber is notified',
 } as const;
 
 export type OperationName = keyof typeof OPERATIONS;
@@ -78,7 +78,7 @@ async function read(text: string): Promise<Readonly<Record<string, unknown>>> {
     throw new UsageError(`the scenario is not valid YAML: ${firstLine(error)}`, REMEDY);
   }
   if (isRecord(given)) return given;
-  throw new UsageError('a scenario must be settings, one per line, such as "services: 10"', REMEDY);
+  throw new UsageError('a scenario must be a YAML mapping of settings, such as "services: 10"', REMEDY);
 }
 
 function countOf(given: Readonly<Record<string, unknown>>, name: CountName): number {
@@ -86,20 +86,20 @@ function countOf(given: Readonly<Record<string, unknown>>, name: CountName): num
   const max = COUNTS_MAX[name];
   const isFit = typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max;
   if (isFit) return value;
-  throw new UsageError(`${name}: must be a whole number from 1 to ${max}`, REMEDY);
+  throw new UsageError(`${name}: must be an integer from 1 to ${max}`, REMEDY);
 }
 
 function mixOf(given: unknown): Mix {
   if (given === undefined) return DEFAULT_SCENARIO.mix;
   if (!isRecord(given))
-    throw new UsageError('mix: must be operations with their shares, such as "get: 30"', REMEDY);
+    throw new UsageError('mix: must map operations to weights, such as "get: 30"', REMEDY);
   for (const [name, share] of Object.entries(given)) {
     if (!Object.hasOwn(OPERATIONS, name)) throw unknown(name, OPERATION_NAMES);
     if (typeof share !== 'number' || !(share >= 0 && share < Number.POSITIVE_INFINITY))
-      throw new UsageError(`mix: ${name}: must be a share, a number from 0`, REMEDY);
+      throw new UsageError(`mix: ${name}: the weight must be a non-negative number`, REMEDY);
   }
   if (Object.values(given).some((share) => share !== 0)) return given;
-  throw new UsageError('mix: at least one operation needs a share above 0', REMEDY);
+  throw new UsageError('mix: at least one operation needs a weight above 0', REMEDY);
 }
 
 /** 1/φ. Its multiples modulo 1 form a low-discrepancy sequence: any prefix covers [0, 1) evenly. */
@@ -120,7 +120,7 @@ export function operationOf(mix: Mix, n: number): OperationName {
 }
 
 function unknown(name: string, known: readonly string[]): UsageError {
-  return new UsageError(`${name} is not a setting${describeNear(nearNames(name, known))}`, REMEDY);
+  return new UsageError(`unknown setting ${name}${describeNear(nearNames(name, known))}`, REMEDY);
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -94,7 +94,7 @@ function ask(thread: Worker, request: Request): Promise<Answer> {
 
 function answered(thread: Worker): Promise<Answer> {
   return new Promise((resolve, reject) => {
-    const over = (): void => reject(new Error('a thread of the load generator has stopped'));
+    const over = (): void => reject(new Error('a worker thread of the load generator exited unexpectedly'));
     thread.once('exit', over).once('error', reject);
     thread.once('message', (answer: Answer) => {
       thread.off('exit', over).off('error', reject);

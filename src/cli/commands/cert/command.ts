@@ -16,65 +16,65 @@ const DAYS_MAX = 36_500;
 
 export function addCert(program: Command): void {
   const group = program
-    .child('cert', 'make certificates by which members and clients know each other')
+    .child('cert', 'create TLS certificates for members and clients')
     .examples([
-      ['init', 'once for a cluster: its CA'],
-      ['member r1 --host r1.example', 'for each member'],
-      ['client web', 'for a client, known by this name'],
+      ['init', 'create the CA, once per cluster'],
+      ['member r1 --host r1.example', 'create a certificate for each member'],
+      ['client web', 'create a certificate for the client named web'],
     ]);
   group
-    .child('init', 'make the CA of a cluster')
-    .option('--cluster <name>', 'as its members have it in `serve --cluster`', DEFAULT_CLUSTER)
+    .child('init', 'create the certificate authority (CA) of a cluster')
+    .option('--cluster <name>', 'cluster name, as in `serve --cluster`', DEFAULT_CLUSTER)
     .addOption(folderOption('for ca.crt and ca.key'))
     .addOption(daysOption(AUTHORITY_DAYS))
     .action(async (flags: InitFlags) => (await import('./issue.js')).initAuthority(flags))
-    .examples([['', 'certs/ca.crt, and certs/ca.key to keep safe']]);
+    .examples([['', 'writes certs/ca.crt and certs/ca.key; keep the key secret']]);
   group
-    .child('member', 'make the certificate of a member, or one for all of them')
-    .argument('[name]', 'as in `serve --name`')
+    .child('member', 'create a certificate for one member, or one shared by all members')
+    .argument('[name]', 'member name, as in `serve --name`')
     .option('--any', 'one certificate for all members of the cluster')
     .option(
       '--host <host>',
-      'host name or IP address at which others reach it, repeatable',
+      'host name or IP address of the member, repeatable',
       collectHost,
     )
-    .option('--renew', 'replace its files; without --host the names stay')
-    .addOption(folderOption('with ca.crt and ca.key, and for the new files'))
+    .option('--renew', 'replace the existing files; keeps the host names unless --host is given')
+    .addOption(folderOption('that contains ca.crt and ca.key, and receives the new files'))
     .addOption(daysOption(MEMBER_DAYS))
     .action(async (name: string | undefined, flags: MemberFlags) =>
       (await import('./issue.js')).issueMember(name, flags),
     )
     .examples([
-      ['r1 --host r1.example --host 10.0.0.1', 'certs/r1.crt and certs/r1.key'],
-      ['--any --host "*.rollcall.example"', 'one for pods that share a secret'],
-      ['r1 --renew', 'before it ends; running members use the new files'],
+      ['r1 --host r1.example --host 10.0.0.1', 'writes certs/r1.crt and certs/r1.key'],
+      ['--any --host "*.rollcall.example"', 'for pods that share one Secret'],
+      ['r1 --renew', 'renew before expiry; running members reload the files'],
     ]);
   group
-    .child('client', 'make the certificate of a client: access lists call it cert:NAME')
-    .argument('<name>', 'letters, digits, dots, dashes and _')
-    .option('--renew', 'replace its files')
-    .addOption(folderOption('with ca.crt and ca.key, and for the new files'))
+    .child('client', 'create a client certificate, with the identity cert:NAME')
+    .argument('<name>', 'client name: letters, digits, dots, dashes and _')
+    .option('--renew', 'replace the existing files')
+    .addOption(folderOption('that contains ca.crt and ca.key, and receives the new files'))
     .addOption(daysOption(MEMBER_DAYS))
     .action(async (name: string, flags: ClientFlags) =>
       (await import('./issue.js')).issueClient(name, flags),
     )
     .examples([
-      ['web', 'certs/web.crt and certs/web.key'],
-      ['web --renew', 'before it ends; running clients use the new files'],
+      ['web', 'writes certs/web.crt and certs/web.key'],
+      ['web --renew', 'renew before expiry; running clients reload the files'],
     ]);
   group
-    .child('show', 'show whose certificate it is, until when, and what is wrong with it')
-    .argument('<file>', 'in PEM')
+    .child('show', 'show the identity and expiry of a certificate, and any problems with it')
+    .argument('<file>', 'certificate in PEM format')
     .action(async (file: string) => (await import('./show.js')).showCertificate(file))
-    .examples([['certs/r1.crt', 'whichever CA signed it']]);
+    .examples([['certs/r1.crt', 'works for certificates from any CA']]);
 }
 
 function folderOption(about: string): Option {
-  return new Option('--dir <dir>', `folder ${about}`).default('certs');
+  return new Option('--dir <dir>', `directory ${about}`).default('certs');
 }
 
 function daysOption(days: number): Option {
-  return new Option('--days <n>', 'how long it is good for').default(days).argParser(parseDays);
+  return new Option('--days <n>', 'validity in days').default(days).argParser(parseDays);
 }
 
 function parseDays(text: string): number {
@@ -92,5 +92,5 @@ const DNS_NAME = /^(\*\.)?[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-
 function collectHost(text: string, earlier: readonly string[] = []): string[] {
   const host = parseHost(text);
   if (isIP(host) !== 0 || DNS_NAME.test(host)) return [...earlier, host];
-  throw new InvalidArgumentError('Expected a name as DNS has it: write xn--… for other letters.');
+  throw new InvalidArgumentError('Expected a valid DNS name; use Punycode (xn--…) for non-ASCII characters.');
 }

@@ -27,8 +27,8 @@ export async function initAuthority({ cluster, dir, days }: InitFlags): Promise<
   memberUri({ cluster, member: ANY });
   const paths = pathsOf(dir, AUTHORITY);
   await writeNew(paths, await mintAuthority(cluster, days), dir);
-  printLine(`${paths.cert}: the CA of cluster ${cluster}, for its members to trust`);
-  printLine(`${paths.key}: whoever has it can make members; no member needs it`);
+  printLine(`${paths.cert}: CA certificate of cluster ${cluster}; its members must trust it`);
+  printLine(`${paths.key}: keep it secret, it can issue member certificates; members do not need it`);
 }
 
 export interface MemberFlags {
@@ -51,10 +51,10 @@ export async function issueMember(name: string | undefined, flags: MemberFlags):
   const kept = names ? names.flatMap((name) => HOST.exec(name)?.[1] ?? []) : LOOPBACK;
   const hosts = given.length > 0 ? [...LOOPBACK, ...given] : kept;
   const pair = await mintMember(authority, { identity, hosts, days });
-  const who = member === ANY ? 'each member' : `member ${member}`;
+  const who = member === ANY ? 'any member' : `member ${member}`;
   await write(pair, paths, { ...flags, who: `${who} of cluster ${identity.cluster}` });
   if (hosts.length === LOOPBACK.length)
-    note('only for clients on the same machine: name those that others dial with --host');
+    note('valid only for clients on the same machine: add other host names with --host');
 }
 
 export type ClientFlags = Pick<MemberFlags, 'dir' | 'days' | 'renew'>;
@@ -76,14 +76,14 @@ async function write(
   if (renew) await replace(paths, pair);
   else await writeNew(paths, pair, dir);
   const [{ validTo }] = certificatesIn(pair.cert, paths.cert);
-  printLine(`${paths.cert}, ${paths.key}: ${who}, until ${validTo}`);
+  printLine(`${paths.cert}, ${paths.key}: ${who}, valid until ${validTo}`);
 }
 
 function chosenMember(name: string | undefined, any: true | undefined): string {
   if ((name === undefined) === (any === undefined))
-    throw new UsageError('one member, or all of them?', 'name it, or use --any');
+    throw new UsageError('specify either a member name or --any', 'use a name for one member, or --any for all members');
   if (name === ANY)
-    throw new UsageError(`"${ANY}" stands for every member`, 'use --any, or another name');
+    throw new UsageError(`"${ANY}" is reserved for certificates that are valid for every member`, 'use --any, or another name');
   return name ?? ANY;
 }
 
@@ -97,15 +97,15 @@ async function readAuthority(folder: string): Promise<Pair & { readonly cluster:
     (error) => {
       throw new Failure(
         error.message,
-        'make a CA with `rollcall cert init`, or name its folder with --dir',
+        'create a CA with `rollcall cert init`, or specify its directory with --dir',
       );
     },
   );
   const cluster = clusterOf(authority.cert);
   if (cluster !== undefined) return { ...authority, key: authority.key.reveal(), cluster };
   throw new Failure(
-    `${paths.cert} was not made by \`rollcall cert init\``,
-    'make the certificate with the tools of that CA: members accept it too',
+    `${paths.cert} was not created by \`rollcall cert init\``,
+    'issue the certificate with the tools of that CA: members accept such certificates too',
   );
 }
 
@@ -119,7 +119,7 @@ async function namesToRenew({ cert: path }: Pair, uri: string): Promise<readonly
   const [old]: [X509Certificate, ...unknown[]] = certificatesIn(await readText(path), path);
   const names = old.subjectAltName?.split(', ') ?? [];
   if (names.includes(`URI:${uri}`)) return names;
-  throw new UsageError(`${path} is not of ${uri}`, 'make a new one without --renew');
+  throw new UsageError(`${path} was not issued to ${uri}`, 'create a new certificate without --renew');
 }
 
 const CERTIFICATE_MODE = 0o644;
@@ -148,7 +148,7 @@ async function writeNew(paths: Pair, pair: Pair, folder: string): Promise<void> 
 async function writeOnce(path: string, text: string, mode: number): Promise<void> {
   await writeFile(path, text, { mode, flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error;
-    throw new Failure(`${path} is there already`, 'move it away, or choose another --dir');
+    throw new Failure(`${path} already exists`, 'move or delete it, or choose another --dir');
   });
 }
 

@@ -23,14 +23,14 @@ export async function showCertificate(path: string): Promise<void> {
   const problems = [
     datesProblem(shown, Date.now()),
     isOfMember ? purposeProblem(shown) : undefined,
-    isOfMember && identities.length === 0 ? 'it names no member and no client' : undefined,
+    isOfMember && identities.length === 0 ? 'it contains no member or client identity' : undefined,
   ].filter((problem) => problem !== undefined);
   const rows = [
     ['subject', subjectOf(shown)],
     ['member', shown.ca ? 'none: it is a CA' : members.join(', ') || 'none'],
     ['client', clients.join(', ') || 'none'],
     ['names', shown.subjectAltName ?? 'none'],
-    ['until', shown.validTo],
+    ['expires', shown.validTo],
     ['problems', problems.join('; ') || 'none'],
   ];
   for (const [name, value] of rows) printLine(`${name!.padEnd(9)} ${printable(value!)}`);

@@ -34,14 +34,14 @@ type DoctorFlags = Flags & { readonly bundle?: string };
 
 export function addDoctor(program: Command): void {
   program
-    .child('doctor', 'examine the members and their machines: what is wrong, and what helps')
-    .option('--bundle <file>', 'write all that a maintainer would ask for into a new file')
+    .child('doctor', 'diagnose the members and their machines, and suggest fixes')
+    .option('--bundle <file>', 'write a support bundle to a new file')
     .output()
     .quickAction(runDoctor)
     .examples([
-      ['', '0: nothing was found; 1: something was; 3: no quorum'],
+      ['', 'exit code 0: no findings; 1: findings; 3: no quorum'],
       ['-o json | jq -r ".findings[].hint"', 'for scripts'],
-      ['--bundle trouble.json.gz', 'without data of nodes, keys or tokens'],
+      ['--bundle trouble.json.gz', 'contains no node data, keys or tokens'],
     ]);
 }
 
@@ -50,7 +50,7 @@ async function runDoctor(client: Client, { output, bundle }: DoctorFlags): Promi
   const findings = findAll(facts);
   if (bundle !== undefined) {
     const bytes = await writeBundle(bundle, await bundleOf(client, facts, findings));
-    note(`wrote ${bundle}, ${bytes}: names of services, addresses and log lines are in it`);
+    note(`wrote ${bundle}, ${bytes}: it contains service names, addresses and log lines`);
   }
   if (isDataFormat(output)) await printObject(reportRow(facts, findings), output);
   else {

@@ -98,8 +98,8 @@ export function reportLines(facts: Looked, findings: readonly Finding[], paint: 
   return [
     ...lines,
     ...ok(well),
-    ...ok(partly, `of ${namesOf(examined)}: `),
-    `${part}${all} examined${without}: ${count(findings.length, 'finding')}`,
+    ...ok(partly, `on ${namesOf(examined)}: `),
+    `${part}${all} diagnosed${without}: ${count(findings.length, 'finding')}`,
   ];
 }
 
@@ -142,8 +142,8 @@ function lookAtQuorum({ members, status }: ClusterFacts): Finding[] {
   const what = describeFailures(status, members);
   const hint =
     alive < voters.length
-      ? 'bring back the members that are missing: they are named here'
-      : 'run three members or more: `rollcall serve --join` adds one';
+      ? 'restart the unavailable members listed in this report'
+      : 'run at least three members: `rollcall serve --join` adds one';
   const level = status.hasQuorum ? 'warning' : 'broken';
   return [{ check: 'quorum', level, who: '', what, hint }];
 }
@@ -164,8 +164,8 @@ function serviceRemedy({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'not_ready' || reason === 'instances_down')
     return `\`rollcall instances ${service}\` shows the instances that are not UP`;
   return suspect === 0
-    ? `\`rollcall why ${service}\` says who left, and how`
-    : `\`rollcall events\` shows what the suspects have in common; if they are gone for good, \`rollcall deregister ${service} --suspects\``;
+    ? `\`rollcall why ${service}\` shows which instances left, and why`
+    : `\`rollcall events\` shows what the suspects have in common; if they will not return, run \`rollcall deregister ${service} --suspects\``;
 }
 
 /**
@@ -181,11 +181,11 @@ function lookAtPorts({ members }: ClusterFacts): Finding[] {
       .filter((way) => way.error !== '' && answering.has(way.member))
       .map((way): Finding => {
         const isPeer = way.port === 'peer';
-        const what = `it does not reach the ${way.port} port of ${way.member} at ${way.address}: ${way.error}`;
+        const what = `it cannot reach the ${way.port} port of ${way.member} at ${way.address}: ${way.error}`;
         const whose = isPeer
-          ? 'every member must reach it'
-          : 'so clients on its machine do not either';
-        const hint = `open it from ${member.name} in firewalls, security groups and network policies: ${whose}`;
+          ? 'every member must be able to reach it'
+          : 'clients on that machine cannot reach it either';
+        const hint = `allow traffic from ${member.name} to this port in firewalls, security groups and network policies: ${whose}`;
         return {
           check: 'ports',
           level: isPeer ? 'broken' : 'warning',
@@ -207,7 +207,7 @@ function lookAtClocks({ members }: ClusterFacts): Finding[] {
     if (Math.abs(offMs) <= CLOCK_MS_MAX + withinMs + middle.withinMs) return [];
     const what = `its clock is ${describeDuration(Math.abs(offMs))} ${offMs > 0 ? 'ahead of' : 'behind'} the others`;
     const hint =
-      'let chrony or systemd-timesyncd set it: certificates, tokens and the times of events go by it, elections and sessions do not';
+      'synchronize it with chrony or systemd-timesyncd: certificates, tokens and event timestamps depend on it, elections and sessions do not';
     return [{ check: 'clocks', level: 'warning', who: member.name, what, hint }];
   });
 }
@@ -229,10 +229,10 @@ function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
   const list = [...builds].map(([version, names]) => `${names.join(', ')}: ${version}`).join('; ');
   const what = isMixed
     ? `the members run different builds: ${list}`
-    : `what newer builds can do waits: ${describeVersion(status, members)}`;
+    : `new features are waiting for a cluster version upgrade: ${describeVersion(status, members)}`;
   const hint = isMixed
-    ? 'upgrade the others, one after the other: see docs/operations/clustering.md'
-    : 'run `rollcall upgrade` once you do not want to go back';
+    ? 'upgrade the remaining members one at a time: see docs/operations/upgrading.md'
+    : 'run `rollcall upgrade` once you no longer need to downgrade';
   return [{ check: 'versions', level: 'warning', who: '', what, hint }];
 }
 
@@ -262,7 +262,7 @@ function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
       found.push({
         ...common,
         level: 'warning',
-        what: `its new certificate files are not taken: ${problem}`,
+        what: `its new certificate files could not be loaded: ${problem}`,
         hint: 'correct the files; until then the old certificate stays in use',
       });
     return found;
@@ -338,7 +338,7 @@ type Plain = Omit<Finding, 'who'>;
 const UNEXAMINED = {
   check: 'members',
   level: 'warning',
-  hint: 'ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate',
+  hint: 'try again; if that fails, upgrade the member if it is older than this CLI, or use a role with the "operate" permission',
 } as const;
 
 function findOfMachines(members: readonly MemberFacts[]): Finding[] {
@@ -346,7 +346,7 @@ function findOfMachines(members: readonly MemberFacts[]): Finding[] {
   const reasons = new Set(answering.map(({ unexamined }) => unexamined));
   const [reason = ''] = reasons;
   const isRefused = reasons.size === 1 && reason !== '' && answering.length > 1;
-  if (isRefused) return [{ ...UNEXAMINED, who: '', what: `no machine was examined: ${reason}` }];
+  if (isRefused) return [{ ...UNEXAMINED, who: '', what: `no machine could be diagnosed: ${reason}` }];
   // Skip unreachable members, which the `members` check has already reported.
   return answering.flatMap(findOfMachine);
 }
@@ -354,7 +354,7 @@ function findOfMachines(members: readonly MemberFacts[]): Finding[] {
 function findOfMachine({ member, examination, unexamined }: MemberFacts): Finding[] {
   const who = member.name;
   if (examination === undefined)
-    return [{ ...UNEXAMINED, who, what: `its machine was not examined: ${unexamined}` }];
+    return [{ ...UNEXAMINED, who, what: `its machine could not be diagnosed: ${unexamined}` }];
   const looks = [lookAtDisk, lookAtFiles, lookAtMemory, lookAtLoad];
   return looks.flatMap((look) => look(examination)).map((found) => ({ ...found, who }));
 }
@@ -365,22 +365,22 @@ function lookAtDisk({ disk }: MemberDiagnostics): Plain[] {
   if (freeBytes === undefined) return slow;
   const isFull = freeBytes < DISK_FREE_BYTES_LOW;
   if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return slow;
-  const what = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} left`;
-  const hint = 'make room, or give it a larger one: a member whose log does not fit any more stops';
+  const what = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} free`;
+  const hint = 'free up space or use a larger disk: a member stops when it cannot write its log';
   return [...slow, { check: 'disk', level: isFull ? 'broken' : 'warning', what, hint }];
 }
 
 function speedProblem(writesMs: readonly number[], problem: string): Plain[] {
   const hint =
-    'see what else writes to this disk (`iostat -x 1`), and keep the data directory on a local SSD of its own';
+    'check what else writes to this disk (`iostat -x 1`), and put the data directory on a dedicated local SSD';
   if (problem !== '') {
-    const what = `it cannot write to its disk as it should: ${problem}`;
+    const what = `a test write to its disk failed: ${problem}`;
     return [{ check: 'disk', level: 'broken', what, hint }];
   }
   const median = writesMs[writesMs.length >> 1] ?? 0;
   const longest = writesMs.at(-1) ?? 0;
   if (median < WRITE_SLOW_MS && longest < WRITE_STALLED_MS) return [];
-  const what = `a small write takes ${Math.round(median)} ms until it is on its disk, and up to ${Math.round(longest)} ms`;
+  const what = `a small synced write takes ${Math.round(median)} ms (median), and up to ${Math.round(longest)} ms`;
   const level = longest < WRITE_STALLED_MS ? 'warning' : 'broken';
   return [{ check: 'disk', level, what, hint }];
 }
@@ -388,13 +388,13 @@ function speedProblem(writesMs: readonly number[], problem: string): Plain[] {
 function lookAtFiles({ files: { open = 0, max, connectionsMax } }: MemberDiagnostics): Plain[] {
   if (max === undefined) return [];
   const needed = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
-  const raise = `let it open ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
+  const raise = `raise the limit to ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
   if (open * 100 >= max * FULL_PERCENT) {
-    const what = `it has ${open} files and connections open, and may open ${max}`;
+    const what = `it uses ${open} of its ${max} file descriptors`;
     return [{ check: 'files', level: 'broken', what, hint: raise }];
   }
   if (max >= FILES_MIN) return [];
-  const what = `it may open only ${max} files, which leaves room for ${connectionsMax} connections of clients`;
+  const what = `its open file limit is only ${max}, which allows ${connectionsMax} client connections`;
   return [{ check: 'files', level: 'warning', what, hint: raise }];
 }
 
@@ -405,17 +405,17 @@ function lookAtMemory({ memory }: MemberDiagnostics): Plain[] {
   const isHeapFull = heapBytes * 100 >= heapMaxBytes * FULL_PERCENT;
   if (isFull || isHeapFull) {
     const what = isFull
-      ? `it takes ${describeSize(residentBytes)} of the ${describeSize(limitBytes)} that it may have`
-      : `its heap takes ${describeSize(heapBytes)} of at most ${describeSize(heapMaxBytes)}`;
+      ? `it uses ${describeSize(residentBytes)} of its ${describeSize(limitBytes)} memory limit`
+      : `its heap uses ${describeSize(heapBytes)} of at most ${describeSize(heapMaxBytes)}`;
     const hint = isFull
-      ? 'give its machine or container more memory; `rollcall tree du` shows what takes it'
-      : 'raise the bound with `NODE_OPTIONS=--max-old-space-size=MEGABYTES`; `rollcall tree du` shows what takes it';
+      ? 'give its machine or container more memory; `rollcall tree du` shows what uses it'
+      : 'raise the heap limit with `NODE_OPTIONS=--max-old-space-size=MEGABYTES`; `rollcall tree du` shows what uses it';
     found.push({ check: 'memory', level: 'warning', what, hint });
   }
   if (swappedBytes >= SWAPPED_BYTES) {
-    const what = `${describeSize(swappedBytes)} of its memory were moved to disk, and each use of them waits`;
+    const what = `${describeSize(swappedBytes)} of its memory is swapped out, which stalls every access to it`;
     const hint =
-      'turn swap off for it (`MemorySwapMax=0` in its systemd unit), and give it more memory';
+      'disable swap for it (`MemorySwapMax=0` in its systemd unit), and give it more memory';
     found.push({ check: 'memory', level: 'warning', what, hint });
   }
   return found;
@@ -425,8 +425,8 @@ function lookAtLoad({ load: { average, processors, eventLoopLagMs } }: MemberDia
   const isBusy = average > 2 * processors;
   if (eventLoopLagMs < HELD_UP_MS && !isBusy) return [];
   const what = isBusy
-    ? `its machine has ${count(processors, 'processor')}, and work for ${Math.round(average)}`
-    : `it was held up for ${Math.round(eventLoopLagMs)} ms at a time`;
-  const hint = 'find out what else runs there (`top`), and give a member a processor of its own';
+    ? `its machine has ${count(processors, 'CPU')} and a load average of ${Math.round(average)}`
+    : `its event loop was blocked for up to ${Math.round(eventLoopLagMs)} ms`;
+  const hint = 'check what else runs on the machine (`top`), and give the member a dedicated CPU';
   return [{ check: 'load', level: 'warning', what, hint }];
 }

@@ -51,6 +51,6 @@ export class ClusterSource implements Source {
     } finally {
       clearTimeout(doubt);
     }
-    throw new Error('its members have confirmed no leader lately');
+    throw new Error('its members have not confirmed a leader recently');
   }
 }

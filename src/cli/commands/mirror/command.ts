@@ -11,29 +11,29 @@ import { parseEndpoints, parseName } from '../../parse.js';
 import type { Source } from './source.js';
 
 const HELP = `
-Follows every join, change and leave there. While that registry is out of reach its instances stay on the roll.
+Replicates every join, change and leave. While the source is unreachable, its instances stay registered.
 
-From ZooKeeper it takes what Curator's service discovery, Spring Cloud and Dubbo register: name the node that has the
-services below it, such as /services or /dubbo.
+ZooKeeper: copies the registrations of Curator service discovery, Spring Cloud and Dubbo. Specify the parent node of the
+services, such as /services or /dubbo.
 
-From Consul it takes all services with their health. If Consul wants a token, set CONSUL_HTTP_TOKEN.
+Consul: copies all services with their health. If Consul requires a token, set CONSUL_HTTP_TOKEN.
 
-From Kubernetes it takes the pods behind all Services, as NAME.NAMESPACE, or with /NAMESPACE at the end those of one
-namespace, as NAME. In a pod it shows the token of the pod's service account, which needs the rights get, list and watch
-for endpointslices. Elsewhere let kubectl proxy run beside it, and name that.
+Kubernetes: copies the pods behind all Services as NAME.NAMESPACE or, if the URL ends in /NAMESPACE, those of one
+namespace as NAME. In a pod it authenticates as the pod's service account, which needs the get, list and watch verbs
+on endpointslices. Outside a pod, run kubectl proxy on the same machine and use its address.
 
-Copies have the tag mirrored-from=TAG and ids that begin with TAG. A server that registers itself with the same address
+Copies have the tag mirrored-from=TAG and IDs that begin with TAG. A server that registers itself with the same address
 and port replaces its copy. Copies are never mirrored again, so two clusters can mirror each other.
 
-A second process with the same source and --as waits, and takes over when the first has ended. The instances stay for 2m
-without any of them.`;
+A second process with the same source and --as waits, and takes over when the first exits. Copies stay registered
+for 2m after the last mirror process exits.`;
 
 /** Creates a source, loading the module for its registry type on demand. */
 type OpenSource = () => Promise<Source>;
 
 export function addMirror(program: Command): void {
   const command: Command = program
-    .child('mirror', 'copy the instances of another registry while its servers move here')
+    .child('mirror', 'copy the instances of another registry during a migration')
     .argument(
       '<source>',
       'zk://HOST:PORT/PATH of a ZooKeeper, consul://HOST:PORT of a Consul, kubernetes://HOST:PORT/NAMESPACE of an API server, or rollcall://HOST:PORT of a cluster',
@@ -51,10 +51,10 @@ export function addMirror(program: Command): void {
     })
     .examples([
       ['zk://10.0.0.1:2181/services --as zk', 'Curator or Spring Cloud'],
-      ['zk://10.0.0.1,10.0.0.2/dubbo --as dubbo', 'Dubbo; either ZooKeeper server will do'],
-      ['consul://10.0.0.1:8500 --as consul', 'all services of a Consul'],
+      ['zk://10.0.0.1,10.0.0.2/dubbo --as dubbo', 'Dubbo; connects to either ZooKeeper server'],
+      ['consul://10.0.0.1:8500 --as consul', 'all services in Consul'],
       ['kubernetes://kubernetes.default.svc:443/shop --as k8s', 'in a pod'],
-      ['kubernetes://127.0.0.1:8001/shop --as k8s', 'beside kubectl proxy'],
+      ['kubernetes://127.0.0.1:8001/shop --as k8s', 'through kubectl proxy'],
       ['rollcall://10.1.0.1:8655 --as east', 'another cluster'],
     ])
     .addHelpText('after', HELP);
@@ -89,6 +89,6 @@ function parseSource(text: string): OpenSource {
     );
   const place = parseZooKeeperPlace(text);
   if (place.path === ROOT)
-    throw new InvalidArgumentError('Name the node above the services: /services, or /dubbo.');
+    throw new InvalidArgumentError('Specify the parent node of the services, such as /services or /dubbo.');
   return async () => new (await import('./zookeeper-source.js')).ZooKeeperSource(place);
 }

@@ -122,15 +122,15 @@ export class ConsulSource implements Source {
     const limit = AbortSignal.any([signal, AbortSignal.timeout(withinMs)]);
     const options = { headers: this.#headers, signal: limit };
     const response = await fetch(`http://${this.#endpoint}${path}`, options).catch((error) => {
-      throw error instanceof TypeError ? new Error(`no answer: ${reasonOf(error)}`) : error;
+      throw error instanceof TypeError ? new Error(`no response: ${reasonOf(error)}`) : error;
     });
     const body = await beginningOf(response, CONSUL_ANSWER_CHARACTERS_MAX);
-    if (body.length >= CONSUL_ANSWER_CHARACTERS_MAX) throw new Error('its answer does not end');
+    if (body.length >= CONSUL_ANSWER_CHARACTERS_MAX) throw new Error('its response exceeds the size limit');
     if (response.status === 403)
       throw new Error(
-        `it refuses the token in CONSUL_HTTP_TOKEN, or wants one with service:read and node:read: ${body.trim()}`,
+        `permission denied; set CONSUL_HTTP_TOKEN to a token with service:read and node:read: ${body.trim()}`,
       );
-    if (!response.ok) throw new Error(`it answers ${response.status}: ${body.trim()}`);
+    if (!response.ok) throw new Error(`it responded with status ${response.status}: ${body.trim()}`);
     return { index: Number(response.headers.get('x-consul-index')), body };
   }
 }

@@ -90,7 +90,7 @@ export class KubernetesSource implements Source {
       next = page.metadata.continue ?? '';
       if (next === '') return { items, version: page.metadata.resourceVersion };
     }
-    throw new Error('its list of endpointslices does not end');
+    throw new Error('its list of endpointslices exceeds the size limit');
   }
 
   async *#watch(version: string, signal: AbortSignal): AsyncGenerator<SliceEvent> {
@@ -102,7 +102,7 @@ export class KubernetesSource implements Source {
       const lines = (rest + text).split('\n');
       rest = lines.pop()!;
       for (const line of lines) yield JSON.parse(line) as SliceEvent;
-      if (rest.length > LINE_BYTES_MAX) throw new Error('its watch sends a line that does not end');
+      if (rest.length > LINE_BYTES_MAX) throw new Error('its watch sent a line that exceeds the size limit');
       free -= text.length;
       // Bound memory use by ending the watch. The next list replaces the whole cache and drops
       // deleted slices.
@@ -118,8 +118,8 @@ export class KubernetesSource implements Source {
     if (response.ok) return response;
     const why = messageIn(await beginningOf(response, PROBLEM_CHARACTERS_MAX));
     if (response.status === 403)
-      throw new Error(`it wants the rights get, list and watch for endpointslices: ${why}`);
-    throw new Error(`it answers ${response.status}: ${why}`);
+      throw new Error(`permission denied; get, list and watch on endpointslices are required: ${why}`);
+    throw new Error(`it responded with status ${response.status}: ${why}`);
   }
 
   async #fetch(path: string, signal: AbortSignal): Promise<Response> {
@@ -138,7 +138,7 @@ async function proofIn(account: string): Promise<Pick<DirectRequest, 'headers' |
   } catch (error) {
     const why = (error as Error).message;
     throw new Error(
-      `run this in a pod that has a service account, or name a kubectl proxy on this machine: ${why}`,
+      `run this in a pod that has a service account, or use the address of a local kubectl proxy: ${why}`,
     );
   }
 }
@@ -293,7 +293,7 @@ function readSlice(slice: Slice, service: string): ReadSlice {
   const [main] = ports;
   const of = { version: metadata.resourceVersion, service, addressType };
   if (main === undefined) {
-    const problem = endpoints.length > 0 ? `${service}: its Service names no TCP port` : undefined;
+    const problem = endpoints.length > 0 ? `${service}: its Service defines no TCP port` : undefined;
     return { ...of, instances: [], problem };
   }
   const named = ports.flatMap(({ name, port }) => (name ? [[name, port] as const] : []));

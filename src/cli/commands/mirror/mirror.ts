@@ -157,7 +157,7 @@ export class Mirror {
     const standing = { tag: this.#tag, roll: this.#roll!.instances, own: this.#own.specs() };
     const plan = planFor(expected.specs, standing);
     const done = await this.#own.carryOut(plan);
-    const taken = plan.taken.map((path) => `${path}: another server has that id`);
+    const taken = plan.taken.map((path) => `${path}: another server uses that ID`);
     this.#report.leaveOut([...this.#unusable, ...taken]);
     const { doubted } = expected;
     this.#report.round(done, { size: this.size, moved: plan.moved, doubted, isHeard });
@@ -178,7 +178,7 @@ export class Mirror {
       this.#unusable = unusable;
       return true;
     } catch (error) {
-      this.#report.lost(new Error(`its list makes no sense: ${(error as Error).message}`));
+      this.#report.lost(new Error(`its instance list is invalid: ${(error as Error).message}`));
       heard.giveUp();
       return false;
     }
@@ -231,7 +231,7 @@ class Report {
   }
 
   reached(): void {
-    if (this.#isLost) note(`rollcall: ${this.#name} answers again`);
+    if (this.#isLost) note(`rollcall: ${this.#name} is reachable again`);
     this.#isLost = false;
   }
 
@@ -241,25 +241,25 @@ class Report {
     const why = printable(error instanceof Error ? error.message : String(error));
     const beginning = why.slice(0, LOG_LINE_CHARACTERS_MAX);
     note(
-      `rollcall: ${this.#name} cannot be followed: ${beginning}; its instances stay on the roll`,
+      `rollcall: cannot watch ${this.#name}: ${beginning}; its instances stay registered`,
     );
   }
 
   /** Takes the errors of all instances that cannot be copied, and prints those that are new. */
   leaveOut(problems: readonly string[]): void {
     nameAll(
-      'left out',
+      'skipped',
       problems.filter((problem) => !this.#leftOut.has(problem)),
     );
     this.#leftOut = new Set(problems);
   }
 
   round({ joined, changed, left, refused }: Done, { size, doubted, moved, isHeard }: Round): void {
-    nameAll('refused', refused);
+    nameAll('rejected', refused);
     if (doubted > this.#doubted) {
       const span = describeDuration(MIRROR_DOUBT_MS);
       note(
-        `rollcall: ${this.#name} has lost ${doubted} at once: they may come back, and stay ${span}`,
+        `rollcall: ${this.#name} lost ${doubted} instances at once; keeping them for ${span} in case they return`,
       );
     }
     this.#doubted = doubted;
@@ -268,11 +268,11 @@ class Report {
     const out = this.#leftOut.size;
     const parts = [
       `${joined} joined, ${changed} changed, ${left} left`,
-      ...(moved > 0 ? [`${moved} registered by themselves`] : []),
-      ...(out > 0 ? [`${out} left out`] : []),
+      ...(moved > 0 ? [`${moved} registered directly`] : []),
+      ...(out > 0 ? [`${out} skipped`] : []),
     ];
     const all = count(size, 'instance');
-    printLine(`${this.#tag}: ${all} of ${this.#name} on the roll: ${parts.join(', ')}`);
+    printLine(`${this.#tag}: ${all} mirrored from ${this.#name}: ${parts.join(', ')}`);
   }
 }
 
@@ -311,7 +311,7 @@ export async function runMirror(client: Client, source: Source, tag: string): Pr
   if (mirror.size > 0)
     note(
       printable(
-        `rollcall: ${copies}: on the roll for another ${span}, or until another mirror takes over`,
+        `rollcall: keeping ${copies} registered for another ${span}, or until another mirror takes over`,
       ),
     );
   return code;
@@ -332,8 +332,8 @@ async function checkOthers(election: Election, { name }: Source, tag: string): P
   if (leader === undefined) return;
   const other = printable(Buffer.from(leader.value).toString());
   if (other !== printable(name))
-    throw new Failure(`${tag} is the tag of a mirror of ${other}`, 'choose another --as');
-  note(`rollcall: another process mirrors ${other} as ${tag}: waiting to take its place`);
+    throw new Failure(`the tag ${tag} is already used by a mirror of ${other}`, 'choose another --as');
+  note(`rollcall: another process mirrors ${other} as ${tag}; standing by to take over`);
 }
 
 /** Instance specs by catalog path. */

@@ -151,7 +151,7 @@ function requireTexts({ service, id, tags, ...rest }: InstanceSpec): void {
   const { address, protocol, basePath, zone } = rest;
   for (const value of [service, id, address, protocol, basePath, zone, ...Object.values(tags)])
     if (typeof value !== 'string')
-      throw new Error(`${service}/${id} has ${JSON.stringify(value)} where a text belongs`);
+      throw new Error(`${service}/${id} has ${JSON.stringify(value)} where a string is expected`);
 }
 
 /**

@@ -86,7 +86,7 @@ class ServiceNodes {
     for (const [service, { found }] of dubbo.length > 0 ? dubbo : all)
       for (const [name, spec] of found) {
         if (spec !== undefined) instances.push(spec);
-        else unusable.push(`${service}/${name}: it does not say where a server is`);
+        else unusable.push(`${service}/${name}: the node contains no server address`);
       }
     return { instances, unusable };
   }
@@ -117,7 +117,7 @@ class ServiceNodes {
     const names = await this.#childrenOf(this.#top);
     // A missing root node is an error, not an empty list: deleting it does not mean that all
     // servers have stopped.
-    if (names === undefined) throw new Error(`it has no node ${this.#top}: check the path`);
+    if (names === undefined) throw new Error(`node ${this.#top} does not exist: check the path`);
     const there = new Set(names);
     for (const service of this.#services.keys())
       if (!there.has(service)) this.#services.delete(service);
@@ -179,7 +179,7 @@ class ServiceNodes {
       if (!(error instanceof Refusal)) throw error;
       if (error.error === NO_NODE) return undefined;
       if (error.error !== NO_AUTH) throw error;
-      throw new Error(`it lets only others read ${path}: name one, zk://USER:PASSWORD@…`);
+      throw new Error(`permission denied to read ${path}: pass credentials as zk://USER:PASSWORD@…`);
     }
   }
 }

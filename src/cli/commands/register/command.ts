@@ -46,36 +46,36 @@ import {
 
 const HELP = `
 With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
-does not answer, and is registered as soon as the cluster does. It does not start if the cluster refuses the
-registration, for example because the id is in use. The instance is STARTING until the port accepts
-connections. Signals are passed on to COMMAND, SIGINT and SIGTERM after the instance became DRAINING. When
-COMMAND ends, the instance is deregistered and this command ends with the same exit code or signal.
+is unreachable, and is registered as soon as the cluster responds. It does not start if the cluster rejects the
+registration, for example because the ID is in use. The instance is STARTING until the port accepts
+connections. Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING. When
+COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
 Without COMMAND the instance stays registered until Ctrl-C.
 
 With --check: STARTING until the first success, UP after --check-rise successes in a row, DOWN after
 --check-fall failures in a row. http(s):// succeeds with a status of 2xx (redirects are not followed,
-certificates are not verified), tcp:// when it connects, grpc:// when grpc.health.v1 says SERVING. Without a
+certificates are not verified), tcp:// when it connects, grpc:// when grpc.health.v1 reports SERVING. Without a
 host (/health, :8081/health) the instance's own address is checked.
 
-With --static this command returns at once and the instance stays until \`rollcall deregister\`. With --check
-as well, the command goes on running and keeps the state up to date.`;
+With --static this command returns immediately and the instance stays until \`rollcall deregister\`. With --check
+as well, the command keeps running and keeps the state up to date.`;
 
 export function addRegister(program: Command): void {
   const command = program
     .child('register', 'register a server for as long as it runs')
     .argument('<service>', 'name of the service', parseName)
-    .argument('[command...]', 'after --: what to run while registered')
+    .argument('[command...]', 'after --: the command to run while registered')
     .action((service: string, commandLine: string[], flags: RegisterFlags) =>
       runRegister(command, { service, commandLine, flags }),
     );
   addInstanceOptions(command);
   command
     .duration('--check-interval <duration>', 'time between health checks', 5_000)
-    .duration('--check-timeout <duration>', 'time limit of a health check', 2_000)
-    .option('--check-rise <n>', 'successes in a row that make it UP', parseAtLeastOne, 2)
-    .option('--check-fall <n>', 'failures in a row that make it DOWN', parseAtLeastOne, 3);
-  const timeout = 'removed if not heard from for this long; default: 10s';
-  const grace = 'removed this long after its process died; default: 2s';
+    .duration('--check-timeout <duration>', 'timeout of each health check', 2_000)
+    .option('--check-rise <n>', 'consecutive successes that mark it UP', parseAtLeastOne, 2)
+    .option('--check-fall <n>', 'consecutive failures that mark it DOWN', parseAtLeastOne, 3);
+  const timeout = 'deregister after this long without a heartbeat; default: 10s';
+  const grace = 'deregister this long after the process dies; default: 2s';
   command
     .addOption(
       new Option('--static', 'stays registered until `rollcall deregister`').conflicts([
@@ -85,20 +85,20 @@ export function addRegister(program: Command): void {
     )
     .option('--session-timeout <duration>', timeout, parseDurationOption)
     .option('--grace <duration>', grace, parseDurationOption)
-    .option('--takeover', 'take the id from the server that has it, which is deregistered')
-    .option('--dry-run', 'show what would be registered and who holds the id; change nothing');
+    .option('--takeover', 'take over the ID from its current holder, which is deregistered')
+    .option('--dry-run', 'show what would be registered and who holds the ID; change nothing');
   command
     .examples([
       ['web -- node server.js', 'on a free port, passed in $PORT'],
       ['web --port 8080 -- ./server', 'on this port'],
-      ['web --check /health -- node server.js', 'UP or DOWN as its health check says'],
-      ['web --id blue --zone a --tag v=2 -- ./server', 'with a name and tags'],
-      ['db --port 5432 --protocol postgres', 'a server that runs already, until Ctrl-C'],
+      ['web --check /health -- node server.js', 'UP or DOWN according to a health check'],
+      ['web --id blue --zone a --tag v=2 -- ./server', 'with an ID, a zone and tags'],
+      ['db --port 5432 --protocol postgres', 'an already running server, until Ctrl-C'],
       [
         'db --port 5432 --address 10.0.0.9 --static --check tcp://10.0.0.9:5432',
-        'a server elsewhere, checked by this command',
+        'a remote server, health-checked by this command',
       ],
-      ['web --id blue --port 8080 --dry-run', 'check whether the id is free'],
+      ['web --id blue --port 8080 --dry-run', 'check whether the ID is free'],
     ])
     .addHelpText('after', HELP);
 }
@@ -117,14 +117,14 @@ function addInstanceOptions(command: Command): void {
     .option('--check <url>', check, parseCheck)
     .option(
       '--id <id>',
-      'default: <hostname>-<port>, or <address>-<port> where another server has that',
+      'default: <hostname>-<port>, or <address>-<port> if that ID is taken',
       parseName,
     )
     .addOption(tags)
     .addOption(address)
     .option(
-      '--advertise <place>',
-      'HOST:PORT or port where callers reach it, if the server itself listens elsewhere',
+      '--advertise <address>',
+      'HOST:PORT or port that callers use, if it differs from the listen address',
       parseAdvertised,
     );
   for (const option of Object.values(others)) command.addOption(option);
@@ -269,8 +269,8 @@ async function runRegistered(
   over.abort();
   await leave(enrolment);
   if (refused.aborted) throw refused.reason;
-  const how = enrolment.registration === undefined ? 'was never registered' : 'left';
-  note(`rollcall: ${service}: ${how}, ${commandLine[0]} ended with ${end.signal ?? end.code}`);
+  const how = enrolment.registration === undefined ? 'was never registered' : 'deregistered';
+  note(`rollcall: ${service}: ${how}, ${commandLine[0]} exited with ${end.signal ?? end.code}`);
   return end;
 }
 
@@ -321,7 +321,7 @@ async function follow(
     for await (const state of registration.states({ signal })) {
       if (signal.aborted) break;
       if (state === 'REGISTERED' && wasAway) say(registration, 'is registered again');
-      if (state === 'REGISTERING') say(registration, 'may have left the roll; trying again');
+      if (state === 'REGISTERING') say(registration, 'may have been deregistered; retrying');
       if (FINAL.has(state)) say(registration, describeEnd(registration));
       if (state === 'SUSPENDED') trouble ??= tellTrouble(client, registration);
       else if (state !== 'REGISTERING') trouble = void trouble?.[Symbol.dispose]();
@@ -344,11 +344,11 @@ function tellTrouble(client: Client, registration: Registration): Disposable {
     const { state, endpoints } = client.describe();
     const reasons = endpoints.flatMap(({ lastError }) => lastError ?? []);
     const isHeard = state === 'READY' || reasons.length === 0;
-    const found = isHeard ? ['the cluster does not confirm it'] : reasons;
+    const found = isHeard ? ['the cluster has not confirmed it'] : reasons;
     const news = [...new Set(found)].filter((reason) => !told.has(reason));
     for (const reason of news) told.add(reason);
     if (news.length > 0)
-      say(registration, `cannot keep its place on the roll: ${news.join('; ')}; trying again`);
+      say(registration, `cannot renew its registration: ${news.join('; ')}; retrying`);
   };
   look();
   const timer = setInterval(look, LOOK_MS).unref();
@@ -429,8 +429,8 @@ async function sayIfLate(
   const answers = (await Promise.all(tried)).join(', ');
   if (signal.aborted) return;
   const hint =
-    'if it listens on another address, say which with --address; callers cannot reach a unix socket';
-  say(registration, `is still STARTING: nobody accepts on port ${port} (${answers}); ${hint}`);
+    'if it listens on another address, specify it with --address; callers cannot reach a Unix socket';
+  say(registration, `is still STARTING: port ${port} does not accept connections (${answers}); ${hint}`);
 }
 
 /**
@@ -440,11 +440,11 @@ async function sayIfLate(
 function sayIfHidden(registration: Registration, found: string): void {
   const { address } = registration.instance;
   if (isLoopback(address)) {
-    const text = `accepts connections on ${found}, not on ${address}, where callers look for it`;
+    const text = `accepts connections on ${found}, but not on its registered address ${address}`;
     say(registration, `${text}; register it with --address ${found}`);
   } else if (thisMachine.addresses().includes(address)) {
     const text = `accepts connections only on ${found}: callers on other machines cannot reach it at ${address}`;
-    say(registration, `${text}; let it listen on 0.0.0.0`);
+    say(registration, `${text}; make it listen on 0.0.0.0`);
   }
 }
 

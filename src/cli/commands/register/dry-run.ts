@@ -44,7 +44,7 @@ export async function dryRun(client: Client, wanted: Wanted, where: string): Pro
     // The command line is validated before the cluster is contacted, so at this point the local
     // checks have passed.
     if (!isRollcallError(error) || !UNHEARD.has(error.code)) throw error;
-    const text = `only the local checks were made, which passed; the cluster has not answered: ${message}`;
+    const text = `the local checks passed, but the cluster did not respond: ${message}`;
     throw new Exit(exitCode, text, hint);
   }
 }
@@ -59,15 +59,15 @@ async function preview(client: Client, wanted: Wanted): Promise<void> {
   const { spec, answer } = await ask(client, target, wanted);
   const holder = await findHolder(client, spec).catch(hidden);
   const [at, ...rest] = describeSpec(spec);
-  const because = target.chosen?.why ?? `${placeFlag(wanted)} says so`;
+  const because = target.chosen?.why ?? `set by ${placeFlag(wanted)}`;
   const refusal = 'code' in answer ? describeFailure(answer, '') : undefined;
   const so = 'code' in answer ? plainText(answer) : describeAnswer(answer, spec, holder);
   printLine(`would register ${service}/${spec.id}`);
-  const fields = [at!, ['because', because], ...rest, ['stays', describeStay(wanted)]] as const;
-  for (const line of renderFields([...fields, ['its id', describeHolder(holder)], ['so', so]]))
+  const fields = [at!, ['address', because], ...rest, ['lifetime', describeStay(wanted)]] as const;
+  for (const line of renderFields([...fields, ['ID', describeHolder(holder)], ['result', so]]))
     printLine(`  ${line}`);
   if (refusal === undefined) return;
-  throw new Exit(refusal.exitCode, `it would be refused: ${so}`, refusal.hint);
+  throw new Exit(refusal.exitCode, `the registration would be rejected: ${so}`, refusal.hint);
 }
 
 /** Returns the flag that specified the address, for use when it was not auto-detected. */
@@ -126,7 +126,7 @@ function hidden(error: unknown): 'hidden' {
 
 function describeSpec(spec: InstanceSpec): (readonly [string, string])[] {
   const fields = [
-    ['at', instanceUrl(spec)],
+    ['url', instanceUrl(spec)],
     ['state', spec.state],
     ['weight', String(spec.weight)],
     ['zone', spec.zone],
@@ -137,14 +137,14 @@ function describeSpec(spec: InstanceSpec): (readonly [string, string])[] {
 }
 
 function describeStay({ options }: Wanted): string {
-  if (options.static === true) return 'until it is deregistered: static';
+  if (options.static === true) return 'static: until it is deregistered';
   const timeout = describeDuration(options.sessionTimeoutMs ?? SESSION_TIMEOUT_MS_DEFAULT);
   const grace = describeDuration(options.graceMs ?? SESSION_GRACE_MS_DEFAULT);
-  return `while its registrar lives: session ${timeout}, grace ${grace}`;
+  return `while the registering process runs: session ${timeout}, grace ${grace}`;
 }
 
 function describeHolder(holder: Holder | 'hidden' | undefined): string {
-  if (holder === 'hidden') return 'not shown: you may not see who has it';
+  if (holder === 'hidden') return 'unknown: no permission to see its holder';
   if (holder === undefined) return 'free';
   const { instance, session } = holder;
   const by = session === undefined ? 'static' : describeOwner(session);
@@ -153,7 +153,7 @@ function describeHolder(holder: Holder | 'hidden' | undefined): string {
 
 function describeOwner({ id, label, detached }: NonNullable<Holder['session']>): string {
   const name = label === '' ? '' : ` (${label})`;
-  return `session ${describeSession(id)}${name}${detached ? ', its connection is lost' : ''}`;
+  return `session ${describeSession(id)}${name}${detached ? ', disconnected' : ''}`;
 }
 
 export function describeAnswer(
@@ -165,12 +165,12 @@ export function describeAnswer(
   if (override === undefined) return text;
   const by = override.actor === '' ? '' : ` by ${override.actor}`;
   const why = override.reason === '' ? '' : ` (${override.reason})`;
-  return `${text}; it would show DRAINING: drained${by}${why}`;
+  return `${text}; it would be DRAINING: drained${by}${why}`;
 }
 
 function describeTaking(spec: InstanceSpec, holder: Holder | 'hidden' | undefined): string {
-  if (holder === undefined || holder === 'hidden') return 'it would replace whoever has the id';
+  if (holder === undefined || holder === 'hidden') return 'it would replace the current holder of the ID';
   const held = place(holder.instance);
   if (held === place(spec)) return 'it would renew its registration: same address and port';
-  return `it would replace ${holder.session?.detached === true ? 'an instance that is gone' : held}`;
+  return `it would replace ${holder.session?.detached === true ? 'a disconnected instance' : held}`;
 }

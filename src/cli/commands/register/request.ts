@@ -45,20 +45,20 @@ export const FIELD_OPTIONS: { readonly [Field in keyof StatedFields]: Option } =
   tags: option('--tag <key=value>', 'a label that callers can filter by, repeatable', parseTag),
   address: option(
     '--address <host>',
-    'where callers reach it; default: the address of this machine towards the cluster',
+    "address that callers use; default: this machine's address on the route to the cluster",
     parseHost,
   ),
   protocol: option('--protocol <name>', 'http, https, grpc, tcp, …; default: http', parseProtocol),
   basePath: option(
     '--base-path <path>',
-    'path in front of each request, such as /api',
+    'path prefix for all requests, such as /api',
     parseBasePath,
   ),
-  weight: option('--weight <n>', 'share of the load; default: 100', parseCount),
-  zone: new Option('--zone <name>', 'zone in which it runs'),
+  weight: option('--weight <n>', 'relative load balancing weight; default: 100', parseCount),
+  zone: new Option('--zone <name>', 'zone of the instance'),
   ports: option(
     '--named-port <name=port>',
-    'another port, such as metrics=9100, repeatable',
+    'an additional port, such as metrics=9100, repeatable',
     parseNamedPort,
   ),
   state: option('--state <state>', 'STARTING, UP, DRAINING or DOWN; default: UP', parseState),
@@ -94,14 +94,14 @@ export function checkTogether({ service, commandLine, flags }: Request): void {
   }
   if (flags.state !== undefined && (isWrapped || flags.check !== undefined)) {
     const what = isWrapped ? 'COMMAND' : '--check';
-    throw new UsageError(`--state cannot be combined with ${what}`, 'leave out --state');
+    throw new UsageError(`--state cannot be combined with ${what}`, 'omit --state');
   }
 }
 
 export async function choosePort({ commandLine, flags, service }: Request): Promise<number> {
   if (typeof flags.port === 'number') return flags.port;
   if (commandLine.length > 0) return findFreePort();
-  const missing = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'a port is missing';
+  const missing = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'missing port';
   throw new UsageError(
     missing,
     `add --port N, or a command: \`rollcall register ${service} -- COMMAND\``,

@@ -11,21 +11,21 @@ import { leaveInitToShell, untilSignal } from '../../exec/signals.js';
 import type { Rendering } from './runner.js';
 
 const LANGUAGE = `
-A template is a text with Mustache tags. What stands between {{#service web}} and {{/service web}} is written for
-each server of web that receives traffic; what stands between {{^service web}} and {{/service web}}, when none does.
-A drained, starting or DOWN server is never written. Each server has id, sequence, address, ip (empty for a host
+Templates use Mustache syntax. The section between {{#service web}} and {{/service web}} is rendered once for
+each server of web that receives traffic; the section between {{^service web}} and {{/service web}} if none does.
+A drained, starting or DOWN server is never included. Each server has id, sequence, address, ip (empty for a host
 name), port, hostPort, url, protocol, basePath, weight (1 to 256), zone, state, suspect (true if it timed out and is
 served as a last resort), tags.NAME and ports.NAME, as in {{address}}.
-Characters that could begin another line or directive are written as _; {{{tags.NAME}}} writes them as they are.
+Characters that could start a new line or directive are replaced with _; {{{tags.NAME}}} leaves them unescaped.
 
-Ready templates are in cluster/render of this package: nginx, haproxy, envoy and hosts. Copy one, and replace web.
+Example templates are in cluster/render of this package: nginx, haproxy, envoy and hosts. Copy one, and replace web.
 
-Files are replaced as a whole, and only when something differs. They stay as they are while the cluster cannot be
-reached: a service is empty only if the cluster confirmed it. --exec runs after the first look, and then whenever a
-file has changed. If it fails, it is reported and repeated until it succeeds, after 1 s, 2 s, 4 s, up to a minute.
+Files are replaced atomically, and only if their content changes. They stay unchanged while the cluster cannot be
+reached: a service is empty only if the cluster confirmed it. --exec runs after the first render, and then whenever a
+file has changed. If it fails, it is reported and retried until it succeeds, with a backoff of 1 s, 2 s, 4 s, up to a minute.
 
-Exit codes: with --once 0 when all is written and --exec succeeded, 1 when it failed. Otherwise the command
-runs until a signal ends it (143 after SIGTERM).`;
+Exit codes: with --once, 0 if all files were written and --exec succeeded, 1 on failure. Otherwise the command
+runs until a signal stops it (143 after SIGTERM).`;
 
 interface RenderFlags {
   readonly exec?: string;
@@ -36,23 +36,23 @@ interface RenderFlags {
 
 export function addRender(program: Command): void {
   const command: Command = program
-    .child('render', 'keep configuration files as the servers are, and reload who reads them')
-    .argument('<template[:out]...>', 'a template, and the file it makes (default: standard output)')
+    .child('render', 'render templates from the catalog and run a reload command when they change')
+    .argument('<template[:out]...>', 'a template and its output file (default: standard output)')
     .option('--exec <command>', 'run this shell command when a file has changed')
-    .option('--once', 'write the files once, and end')
+    .option('--once', 'render the files once and exit')
     .duration(
       '--debounce <duration>',
-      'wait until nothing changed for this long',
+      'render only after no change for this long',
       RENDER_DEBOUNCE_MS_DEFAULT,
     )
-    .duration('--exec-timeout <duration>', 'end a run that takes longer', HOOK_MS_DEFAULT)
+    .duration('--exec-timeout <duration>', 'timeout of the --exec command', HOOK_MS_DEFAULT)
     .action((places: string[], flags: RenderFlags) => runRender(command, places, flags))
     .examples([
       [
         "nginx.mustache:/etc/nginx/conf.d/web.conf --exec 'nginx -s reload'",
-        'nginx knows who is there',
+        'keep the upstream servers of nginx up to date',
       ],
-      ['--once hosts.mustache', 'see what a template makes'],
+      ['--once hosts.mustache', 'print the rendered template'],
     ])
     .addHelpText('after', LANGUAGE);
 }
@@ -78,7 +78,7 @@ async function runRender(
 async function renderingAt(place: string): Promise<Rendering> {
   const [path = '', out, ...rest] = place.split(':');
   if (path === '' || out === '' || rest.length > 0)
-    throw new UsageError(`"${place}" is not TEMPLATE or TEMPLATE:OUT`, 'name one file or two');
+    throw new UsageError(`"${place}" is not TEMPLATE or TEMPLATE:OUT`, 'specify a template, optionally followed by :OUT');
   const { readTemplate } = await import('./template.js');
   const text = await readFile(path, 'utf8');
   try {
@@ -98,8 +98,8 @@ function checkOuts(renderings: readonly Rendering[]): void {
     if (out === undefined) continue;
     if (taken.has(out))
       throw new UsageError(
-        `${out} would be written over: it is a template, or made by another`,
-        'give each template a file of its own',
+        `${out} would be overwritten: it is a template, or the output of another template`,
+        'give each template its own output file',
       );
     taken.add(out);
   }

@@ -77,7 +77,7 @@ export async function keepRendered(
       return;
     }
     failures = problem === undefined ? 0 : failures + 1;
-    if (problem !== undefined) note(`rollcall: ${problem}; trying again until it succeeds`);
+    if (problem !== undefined) note(`rollcall: ${problem}; retrying until it succeeds`);
   }
 }
 
@@ -108,10 +108,10 @@ async function* instancesWith(client: Client, service: string, lists: Lists, sig
 
 function warningsOf(service: string, instances: readonly Instance[]): string[] {
   if (instances.length === 0)
-    return [`nobody is registered as ${service}: files are written without it`];
+    return [`${service} has no registered instances: files are written without it`];
   const warnings = instances
     .filter((instance) => !isWritable(instance))
-    .map(({ id, address }) => `${service}/${id} is left out: "${address}" is not a host name`);
+    .map(({ id, address }) => `${service}/${id} is skipped: "${address}" is not a valid host name`);
   if (route(instances.filter(isWritable)).endpoints.length > 0) return warnings;
   return [...warnings, `no instance of ${service} is UP: files are written without it`];
 }

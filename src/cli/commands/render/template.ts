@@ -38,7 +38,7 @@ export function readTemplate(text: string): Template {
   // strings.
   const tokens: unknown = Mustache.parse(text).map((token) => checked(token, { text, services }));
   if (services.size === 0)
-    throw new Error('it names no service: put {{#service NAME}} and {{/service NAME}} into it');
+    throw new Error('the template references no service: add {{#service NAME}} and {{/service NAME}}');
   const writer = new Mustache.Writer();
   const options = { escape: (value: unknown) => String(value).replace(UNSAFE, '_') };
   return {
@@ -89,9 +89,9 @@ function checked(token: Token, place: Place): Token {
 }
 
 function fieldProblem(type: string, name: string, { isInside }: Place): string | undefined {
-  if (type === '>') return `{{>${name}}}: a template cannot hold another one`;
+  if (type === '>') return `{{>${name}}}: partials are not supported`;
   if (!isInside)
-    return `{{${name}}} stands outside of a service: put it between {{#service NAME}} and {{/service NAME}}`;
+    return `{{${name}}} is outside a service section: put it between {{#service NAME}} and {{/service NAME}}`;
   if (FIELDS.includes(name) || OF_SERVER.test(name)) return undefined;
   return `servers have no field "${name}"${describeNear(nearNames(name, FIELDS))}`;
 }

@@ -31,31 +31,31 @@ interface HistoryOptions extends Flags {
 }
 
 const HELP = `
-A value is kept if it stood for ten seconds, or if somebody else replaced it: the last 20 values of a node, up to 256 KiB.
-Values of ephemeral, sequential and ttl nodes, and of services, are not kept. --purge does not erase the present value:
-change a secret first. Erased values stay in backups, and in the logs of members for a while: so replace a secret that leaked.`;
+A value is retained if it was current for ten seconds, or if another actor replaced it: the last 20 values of a node, up to 256 KiB.
+Values of ephemeral, sequential and ttl nodes, and of services, are not retained. --purge does not erase the current value:
+change a secret first. Purged values remain in backups, and for a while in the members' logs, so always rotate a leaked secret.`;
 
 export function addHistory(group: Command): void {
   group
     .child(
       'history',
-      'list the values of a node: when, by whom and why each was written; of a deleted node too',
+      "list a node's values with time, actor and reason; also works for deleted nodes",
     )
-    .argument('<path>', 'the node, or where it was', parsePath)
+    .argument('<path>', 'path of the node, which may have been deleted', parsePath)
     .option(
       '--purge [revision]',
-      'erase earlier values: that of this revision, or all',
+      'erase the previous value of this revision, or all previous values',
       parseRevision,
     )
-    .option('--reason <text>', `of --purge; ${REASON}`)
+    .option('--reason <text>', `for --purge; ${REASON}`)
     .output('wide')
     .quickAction(runHistory)
     .examples([
-      ['/config/limits', 'the latest first'],
-      ['/config/limits -o wide', 'also who ended each, and why'],
-      ['rollcall tree diff /config/limits 5312', 'what changed since the value of that revision'],
-      ['rollcall tree restore /config/limits 5312', 'that value again'],
-      ['/config/key --purge --reason leaked', 'the key that stands there stays'],
+      ['/config/limits', 'newest first'],
+      ['/config/limits -o wide', 'also show who replaced each value, and why'],
+      ['rollcall tree diff /config/limits 5312', 'show the changes since that revision'],
+      ['rollcall tree restore /config/limits 5312', 'restore the value of that revision'],
+      ['/config/key --purge --reason leaked', 'erase old values, keep the current one'],
     ])
     .addHelpText('after', HELP);
 }
@@ -65,15 +65,15 @@ function columns(now: number): readonly Column<NodeVersion>[] {
     { title: 'REVISION', value: ({ revision }) => String(revision), align: 'right' },
     { title: 'SINCE', value: ({ time }) => describeTime(time, now) },
     { title: 'UNTIL', value: ({ end }) => describeEnd(end, now) },
-    { title: 'WHO', value: ({ actor }) => actor },
-    { title: 'WHY', value: ({ reason }) => reason, isText: true },
+    { title: 'ACTOR', value: ({ actor }) => actor },
+    { title: 'REASON', value: ({ reason }) => reason, isText: true },
     { title: 'VALUE', value: describePayload, isText: true },
   ];
 }
 
 const WIDE: readonly Column<NodeVersion>[] = [
-  { title: 'ENDED BY', value: ({ end }) => end?.actor ?? '' },
-  { title: 'ENDED WHY', value: ({ end }) => end?.reason ?? '' },
+  { title: 'REPLACED BY', value: ({ end }) => end?.actor ?? '' },
+  { title: 'REPLACE REASON', value: ({ end }) => end?.reason ?? '' },
 ];
 
 function describeEnd(end: NodeVersion['end'], now: number): string {
@@ -114,19 +114,19 @@ async function forgetValues(
   const value = purge === true ? undefined : purge;
   try {
     const { values, revision } = await client.admin.purgeHistory(path, { value, reason });
-    printText(`${path}: ${count(values, 'earlier value')} erased, revision ${revision}`);
+    printText(`${path}: ${count(values, 'previous value')} erased, revision ${revision}`);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;
-    const hint = `see what is kept with \`rollcall tree history ${path}\``;
+    const hint = `list the retained values with \`rollcall tree history ${path}\``;
     throw new Failure(`nothing to erase: ${error.message}`, hint);
   }
 }
 
 export function addDiff(group: Command): void {
   group
-    .child('diff', 'show what changed since an earlier value of a node')
-    .argument('<path>', 'the node, or where it was', parsePath)
-    .argument('[revision]', 'of the earlier value; default: the one before', parseRevision)
+    .child('diff', 'show the changes since a previous value of a node')
+    .argument('<path>', 'path of the node, which may have been deleted', parsePath)
+    .argument('[revision]', 'revision to compare with; default: the previous value', parseRevision)
     .output()
     .quickAction(async (client, path: string, revision: number | undefined, { output }: Flags) => {
       const values = await valuesAt(client, path);
@@ -137,7 +137,7 @@ export function addDiff(group: Command): void {
           : valueOfRevision(values, revision);
       if (from === undefined)
         throw new Failure(
-          `no earlier value of ${path} is kept`,
+          `no previous value of ${path} is retained`,
           'see `rollcall tree history --help`',
         );
       if (isDataFormat(output)) {
@@ -148,7 +148,7 @@ export function addDiff(group: Command): void {
     })
     .examples([
       ['/config/limits', 'the last change'],
-      ['/config/limits 5312', 'since the value of that revision'],
+      ['/config/limits 5312', 'all changes since that revision'],
       ['/config/limits -o json', 'both values'],
     ]);
 }
@@ -161,7 +161,7 @@ function valueOfRevision(values: readonly NodeVersion[], revision: number): Node
   const found = values.find((value) => value.revision === revision);
   if (found !== undefined) return found;
   const kept = values.map((value) => value.revision).join(', ');
-  throw new Failure(`no value of revision ${revision} is kept`, `there are ${kept}`);
+  throw new Failure(`the value of revision ${revision} is not in the history`, `available revisions: ${kept}`);
 }
 
 async function printDifference(
@@ -175,7 +175,7 @@ async function printDifference(
     return printText(`${path}: binary values of ${sizes}`);
   }
   if (before === after && to !== undefined)
-    return printText(`${path}: the same at ${from.revision} and ${to.revision}`);
+    return printText(`${path}: identical at revisions ${from.revision} and ${to.revision}`);
   const { createTwoFilesPatch, FILE_HEADERS_ONLY } = await import('diff');
   const names = [nameOf(path, from), to === undefined ? 'deleted' : nameOf(path, to)] as const;
   const options = { headerOptions: FILE_HEADERS_ONLY };
@@ -198,9 +198,9 @@ function painted(line: string): string {
 
 export function addRestore(group: Command): void {
   group
-    .child('restore', 'write an earlier value of a node again; creates the node if it was deleted')
-    .argument('<path>', 'the node, or where it was', parsePath)
-    .argument('<revision>', 'of the value, as `rollcall tree history` shows it', parseRevision)
+    .child('restore', 'restore a previous value of a node; recreates the node if it was deleted')
+    .argument('<path>', 'path of the node, which may have been deleted', parsePath)
+    .argument('<revision>', 'revision of the value, as shown by `rollcall tree history`', parseRevision)
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .dryRun()
     .quickAction(async (client, path: string, revision: number, { reason, dryRun }: Flags) => {
@@ -208,22 +208,22 @@ export function addRestore(group: Command): void {
       const value = valueOfRevision(values, revision);
       const present = values[0]!.end === undefined ? values[0] : undefined;
       if (present !== undefined && Buffer.compare(value.data, present.data) === 0)
-        return printText(`${path} has that value, since revision ${present.revision}`);
+        return printText(`${path} already has that value, since revision ${present.revision}`);
       if (dryRun) {
         const now =
-          present === undefined ? 'a new node' : `in place of ${describePayload(present)}`;
-        return printText(`${path} would be ${describePayload(value)}, ${now}`);
+          present === undefined ? 'as a new node' : `replacing ${describePayload(present)}`;
+        return printText(`${path} would be set to ${describePayload(value)}, ${now}`);
       }
       if (present === undefined) await makeParents(client, path);
       const write = present === undefined ? created(path, value) : replaced(path, value, present);
       const written = writtenBy(await client.transact(write, byline({ reason })));
       const { version, revision: at } = written;
-      printText(`${path} version ${version}, revision ${at}: the value of ${revision}`);
+      printText(`${path} version ${version}, revision ${at}: restored the value of revision ${revision}`);
     })
     .examples([
       ['/config/limits 5312', 'prints version and revision'],
-      ['/config/limits 5312 --dry-run', 'the value, and what it would replace'],
-      ['/config/limits 5312 --reason "too slow"', 'says why to others'],
+      ['/config/limits 5312 --dry-run', 'show the value and what it would replace'],
+      ['/config/limits 5312 --reason "too slow"', 'record a reason in the history'],
     ]);
 }
 
@@ -235,8 +235,8 @@ function replaced(path: string, { data }: NodeVersion, { revision }: NodeVersion
 function created(path: string, { data, acl }: NodeVersion) {
   const isHidden = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
   if (isHidden) {
-    const hint = `make it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
-    throw new Failure(`${path} had an access list that you may not see whole`, hint);
+    const hint = `create it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
+    throw new Failure(`${path} had an ACL that you are not permitted to read in full`, hint);
   }
   return (t: Transaction) => t.create(path, data, { acl });
 }

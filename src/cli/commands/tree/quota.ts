@@ -28,15 +28,15 @@ export function addQuota(group: Command): void {
   group
     .child('quota', 'list, set or remove limits on the size of subtrees')
     .argument('[path]', 'the root of the subtree', parsePath)
-    .option('--nodes <n>', 'at most this many nodes, the root included', parseCount)
-    .option('--bytes <size>', 'at most this much data: 64K, 10M', parseSizeOption)
+    .option('--nodes <n>', 'maximum number of nodes, including the root', parseCount)
+    .option('--bytes <size>', 'maximum total data size, such as 64K or 10M', parseSizeOption)
     .addOption(new Option('--remove', 'remove the quota').conflicts(['nodes', 'bytes']))
     .output()
     .quickAction(async (client, path: string | undefined, options: QuotaOptions) => {
       const { nodes, bytes, remove, output } = options;
       const changes = remove === true || nodes !== undefined || bytes !== undefined;
       if (changes && path === undefined)
-        throw new UsageError('a PATH is missing', 'name the subtree whose quota to change');
+        throw new UsageError('missing PATH', 'specify the subtree whose quota to change');
       if (changes) return changeQuota(client, path!, options);
       await printRows(await readQuotas(client, path), output, {
         row: (quota) => quota,
@@ -45,8 +45,8 @@ export function addQuota(group: Command): void {
     })
     .examples([
       ['', 'all quotas, and how much of each is used'],
-      ['/teams/a --nodes 1000 --bytes 10M', 'limits that you do not name stay as they are'],
-      ['/teams/a --remove', 'no limit any more'],
+      ['/teams/a --nodes 1000 --bytes 10M', 'limits that are not specified stay unchanged'],
+      ['/teams/a --remove', 'remove the quota'],
     ]);
 }
 
@@ -64,7 +64,7 @@ async function changeQuota(client: Client, path: string, options: QuotaOptions):
   if (options.remove) {
     if (before === undefined) throw noQuota(quotas, path);
     const revision = await client.admin.setQuota(path, {});
-    printText(`${path} has no quota any more, revision ${revision}`);
+    printText(`${path} quota removed, revision ${revision}`);
     return;
   }
   if ((await client.get(path)) === undefined) throw await noSuchPath(client, path);
@@ -80,7 +80,7 @@ async function changeQuota(client: Client, path: string, options: QuotaOptions):
 function noQuota(quotas: readonly QuotaView[], path: string): Exit {
   const paths = quotas.map((quota) => quota.path);
   const near = describeNear(nearNames(path, paths));
-  const hint = 'list them with `rollcall tree quota`';
+  const hint = 'list quotas with `rollcall tree quota`';
   return new Failure(`no quota is set on ${path}${near}`, hint);
 }
 
@@ -117,14 +117,14 @@ const USAGE_COLUMNS: readonly Column<Row>[] = [
 
 export function addDu(group: Command): void {
   group
-    .child('du', 'sum up nodes and bytes of data by child, the largest first')
-    .argument('[path]', 'the node', parsePath, ROOT)
-    .option('--depth <n>', 'show this many levels below it', parseCount, 1)
+    .child('du', 'show node count and data size per subtree, largest first')
+    .argument('[path]', 'root of the subtree', parsePath, ROOT)
+    .option('--depth <n>', 'number of levels to show below the path', parseCount, 1)
     .output()
     .quickAction(runDu)
     .examples([
-      ['', 'which part of the tree is the largest'],
-      ['/services --depth 0', 'one sum'],
+      ['', 'find the largest part of the tree'],
+      ['/services --depth 0', 'only the total'],
       ['/config --depth 2 -o json', 'bytes as numbers, with quotas'],
     ]);
 }

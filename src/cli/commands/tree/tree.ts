@@ -60,10 +60,10 @@ export function addTree(program: Command): void {
     add(group);
   }
   group.examples([
-    ['ls /', 'the top of the tree'],
+    ['ls /', 'list the top-level nodes'],
     ['get /config/limits', 'the data of a node'],
-    ['history /config/limits', 'what it was before, by whom and why'],
-    ['watch /config --scope subtree', 'every change below, as it happens'],
+    ['history /config/limits', 'previous values, with actor and reason'],
+    ['watch /config --scope subtree', 'stream all changes in a subtree'],
   ]);
 }
 
@@ -71,15 +71,15 @@ type LsOptions = Flags & { readonly long?: true };
 
 function addLs(group: Command): void {
   group
-    .child('ls', 'list the children of a node, or everything below it')
-    .argument('[path]', 'the node', parsePath, ROOT)
-    .option('-r, --recursive', 'the node itself and everything below, as paths, parents first')
+    .child('ls', 'list the children of a node, or its whole subtree')
+    .argument('[path]', 'path of the node', parsePath, ROOT)
+    .option('-r, --recursive', 'list the paths of the node and all descendants, parents first')
     .option('-l, --long', 'with kind, version, size, children, owner and time, like -o wide')
-    .option('--limit <n>', 'show at most this many', parseCount)
+    .option('--limit <n>', 'maximum number of nodes to show', parseCount)
     .output('wide')
     .quickAction(runLs)
     .examples([
-      ['/', 'names, one a line'],
+      ['/', 'names, one per line'],
       ['-l /services/web', 'with details'],
       ['-r /config | grep limit', 'paths, for scripts'],
       ['/config -o json', 'one JSON array'],
@@ -141,7 +141,7 @@ type GetOptions = Flags & { readonly stat?: true; readonly raw?: true };
 function addGet(group: Command): void {
   group
     .child('get', 'print the data of a node')
-    .argument('<path>', 'the node', parsePath)
+    .argument('<path>', 'path of the node', parsePath)
     .option('--stat', 'print kind, versions, revisions, times and owner instead')
     .option('--raw', 'print binary data to a terminal too; pipes and files always get it unchanged')
     .output()
@@ -150,7 +150,7 @@ function addGet(group: Command): void {
       ['/config/limits', 'text, with control characters made visible'],
       ['/config/logo > logo.png', 'byte for byte'],
       ['/config/limits --stat', 'versions, times, owner'],
-      ['/config/limits -o json', 'both; "encoding" is utf8 or base64'],
+      ['/config/limits -o json', 'data and stat; "encoding" is utf8 or base64'],
     ]);
 }
 
@@ -169,7 +169,7 @@ function printData({ data }: TreeNode): void {
   const text = terminalText(data);
   if (text !== undefined) return printLine(text.replace(/\n$/, ''));
   throw new Failure(
-    `its data is binary (${describeSize(data.length)}) and was not printed to the terminal`,
+    `the node's data is binary (${describeSize(data.length)}) and was not printed to the terminal`,
     'write it to a file, or pass --raw or -o json',
   );
 }
@@ -182,8 +182,8 @@ function printStat({ path, stat }: TreeNode, now: number): void {
     ...(owner === 0 ? [] : [['owner', `session ${describeSession(owner)}`] as const]),
     ...(ttlMs === 0 ? [] : [['time to live', describeDuration(ttlMs)] as const]),
     ['bytes', String(stat.dataLength)],
-    ['children', `${stat.childCount}, of ${stat.createCount} ever created`],
-    ['version', `${stat.version}, of the access list ${stat.aclVersion}`],
+    ['children', `${stat.childCount} (${stat.createCount} ever created)`],
+    ['version', `${stat.version} (ACL version ${stat.aclVersion})`],
     ['created', `${describeAgo(stat.createTime, now)}, revision ${stat.createRevision}`],
     ['modified', `${describeAgo(stat.modifyTime, now)}, revision ${stat.modifyRevision}`],
     ['children changed', `revision ${stat.childrenRevision}`],
@@ -198,23 +198,23 @@ const EVERYONE: readonly AclEntry[] = [
 ];
 
 const PERMISSIONS_HELP = `
-Permissions are letters: c create children, d delete children, r read, w write, a change this list.`;
+Permissions are letters: c create children, d delete children, r read, w write, a change the ACL.`;
 
 function addAcl(group: Command): void {
   group
-    .child('acl', 'show or replace the access list of a node')
-    .argument('<path>', 'the node', parsePath)
+    .child('acl', 'show or replace the access control list (ACL) of a node')
+    .argument('<path>', 'path of the node', parsePath)
     .option(
       '--set <scheme:id:cdrwa>',
-      'replace the list with these entries, repeatable',
+      'replace the ACL with these entries, repeatable',
       parseAclEntry,
     )
     .output()
     .quickAction(runAcl)
-    .ifVersion('only if the list has this version')
+    .ifVersion('only if the ACL has this version')
     .examples([
       ['/config', 'one entry per line, as for --set'],
-      ['/config --set world:anyone:r --set ip:10.0.0.0/8:cdrwa', 'replaces the whole list'],
+      ['/config --set world:anyone:r --set ip:10.0.0.0/8:cdrwa', 'replaces the whole ACL'],
       ['/config -o json', 'with the version, for --if-version'],
     ])
     .addHelpText('after', PERMISSIONS_HELP);
@@ -225,7 +225,7 @@ async function runAcl(client: Client, path: string, options: AclOptions): Promis
   await onPath(client, path, async () => {
     if (set !== undefined) {
       const { stat, revision } = await client.setAcl(path, set, { version });
-      const done = `${path} access list version ${stat.aclVersion}, revision ${revision}`;
+      const done = `${path} ACL version ${stat.aclVersion}, revision ${revision}`;
       return printText(done);
     }
     const found = await client.acl(path);
@@ -238,52 +238,52 @@ async function runAcl(client: Client, path: string, options: AclOptions): Promis
 }
 
 const EXPORT_HELP = `
-Ephemeral nodes belong to the sessions that made them and are left out. What is written meanwhile may or may not be
-among the lines: \`rollcall backup save\` has the whole cluster at one moment.`;
+Ephemeral nodes belong to their sessions and are skipped. Writes made during the export may or may not be
+included: \`rollcall backup save\` takes a consistent snapshot of the whole cluster.`;
 
 function addExport(program: Command): void {
   program
-    .child('export', 'print a node and all below it as lines of JSON, for import')
-    .argument('<path>', 'the node at the top', parsePath)
+    .child('export', 'print a subtree as newline-delimited JSON, for `tree import`')
+    .argument('<path>', 'root of the subtree', parsePath)
     .clientAction(async (client, path: string) =>
       (await import('../../import/export.js')).runExport(client, path),
     )
     .examples([
-      ['/config > config.jsonl', 'data, kind, access list and counters of each'],
-      ['/ | grep limit', 'one node a line'],
+      ['/config > config.jsonl', 'data, kind, ACL and counters of each node'],
+      ['/ | grep limit', 'one node per line'],
     ])
     .addHelpText('after', EXPORT_HELP);
 }
 
 const IMPORT_HELP = `
 Existing nodes are not changed, unless you add --overwrite. So you can run the same command again to complete an import, or
-to copy new nodes. Exit code 1: some nodes could not be copied; the command names them.`;
+to copy new nodes. Exit code 1: some nodes could not be copied; the command lists them.`;
 
 function addImport(program: Command): void {
   const command: Command = program
-    .child('import', 'create the nodes of an export, or of a running ZooKeeper')
-    .argument('[file]', 'what `rollcall tree export` has printed; - for standard input')
+    .child('import', 'import nodes from an export file or a running ZooKeeper')
+    .argument('[file]', 'output of `rollcall tree export`; - for standard input')
     .option(
       '--from <zk://host:port/path>',
-      'a running ZooKeeper instead of a file; zk://USER:PASSWORD@… if access lists require it',
+      'import from a running ZooKeeper instead of a file; use zk://USER:PASSWORD@… if its ACLs require it',
       parseZooKeeperPlace,
     )
-    .option('--to <path>', 'new path of the top node (default: the path that it had)', parsePath)
-    .option('--overwrite', 'replace data and access lists that differ')
+    .option('--to <path>', 'destination path of the root node (default: its original path)', parsePath)
+    .option('--overwrite', 'overwrite data and ACLs that differ')
     .action(async (file: string | undefined, flags: ImportFlags) => {
       if ((file === undefined) === (flags.from === undefined))
         throw new UsageError(
-          'name a file, or --from a ZooKeeper',
+          'specify either a file or --from with a ZooKeeper URL',
           'see `rollcall tree import --help`',
         );
       const { runImport } = await import('../../import/run.js');
       await withClient(command, (client) => runImport(client, file, flags));
     })
     .examples([
-      ['config.jsonl', 'at the paths that they had'],
-      ['rollcall tree export /config | rollcall tree import - --to /config2', 'a copy'],
-      ['--from zk://10.0.0.1:2181/kafka', 'from ZooKeeper, with sequences'],
-      ['--from zk://10.0.0.1:2181/ --overwrite', 'again, with what changed there'],
+      ['config.jsonl', 'import at the original paths'],
+      ['rollcall tree export /config | rollcall tree import - --to /config2', 'copy a subtree'],
+      ['--from zk://10.0.0.1:2181/kafka', 'from ZooKeeper, including sequence counters'],
+      ['--from zk://10.0.0.1:2181/ --overwrite', 'import again, updating changed nodes'],
     ])
     .addHelpText('after', IMPORT_HELP);
 }

@@ -17,16 +17,16 @@ type WatchFlags = Flags & {
 
 export function addTreeWatch(group: Command): void {
   group
-    .child('watch', 'show every change of a node as it happens; the node need not exist yet')
-    .argument('<path>', 'the node', parsePath)
+    .child('watch', 'stream the changes of a node; the node need not exist yet')
+    .argument('<path>', 'path of the node', parsePath)
     .addOption(
-      new Option('--scope <scope>', 'the node alone, its children, or it and everything below')
+      new Option('--scope <scope>', 'watch only the node, its children, or its whole subtree')
         .choices(['node', 'children', 'subtree'])
         .default('node'),
     )
     .option(
       '--from <where>',
-      'snapshot (current state first), now, or a revision to go on from',
+      'snapshot (current state first), now, or a revision to resume after',
       parseFrom,
       'snapshot',
     )
@@ -99,7 +99,7 @@ export function treeEventPrinter(path: string): (event: api.WatchEvent, seen: Se
         return [{ type: event.type, text: `${at} stale    ${STALE}  rev ${seen.revision}` }];
       case 'live':
         if (!wasStale) return [];
-        return [{ type: event.type, text: `${at} live     current again  rev ${event.revision}` }];
+        return [{ type: event.type, text: `${at} live     up to date again  rev ${event.revision}` }];
     }
   };
 }

@@ -56,7 +56,7 @@ type SetOptions = Flags & { readonly create?: true };
 export function addSet(group: Command): void {
   group
     .child('set', 'replace the data of a node')
-    .argument('<path>', 'the node', parsePath)
+    .argument('<path>', 'path of the node', parsePath)
     .argument('<data>', 'text, - for standard input, or @FILE')
     .addOption(
       new Option('--create', 'create the node, and its parents, if it does not exist').conflicts(
@@ -79,7 +79,7 @@ export function addSet(group: Command): void {
       ['/config/limits \'{"rps":100}\'', 'prints version and revision'],
       ['/config/logo @logo.png --create', 'a file, byte for byte'],
       ['date | rollcall tree set /config/stamp -', 'from standard input'],
-      ['/config/limits 9 --if-version 4', 'only if nobody changed it since'],
+      ['/config/limits 9 --if-version 4', 'only if the node is still at version 4'],
     ]);
 }
 
@@ -125,32 +125,32 @@ interface CreateFlags {
 
 const HELP = `
 DATA is text, - for standard input, or @FILE. With --ephemeral the node exists until Ctrl-C, or until COMMAND
-ends; the exit code is then that of COMMAND. If the node is lost before, COMMAND gets SIGTERM.`;
+exits; the exit code is then that of COMMAND. If the node is lost earlier, COMMAND gets SIGTERM.`;
 
 export function addCreate(group: Command): void {
   const kinds = ['ephemeral', 'container', 'ttl'];
   const others = (kind: string) => kinds.filter((other) => other !== kind);
   const command: Command = group
     .child('create', 'create a node and print its path')
-    .argument('<path>', 'of the new node', parseNewPath)
+    .argument('<path>', 'path of the new node', parseNewPath)
     .argument('[data]', 'default: none')
-    .argument('[command...]', 'with --ephemeral, after --: what to run while the node exists')
+    .argument('[command...]', 'with --ephemeral, after --: the command to run while the node exists')
     .addOption(
-      new Option('--ephemeral', 'removed when this command ends').conflicts(others('ephemeral')),
+      new Option('--ephemeral', 'delete the node when this command exits').conflicts(others('ephemeral')),
     )
-    .option('--sequential', 'append a rising number of ten digits to the name')
+    .option('--sequential', 'append an increasing ten-digit number to the name')
     .addOption(
-      new Option('--container', 'removed after its last child was removed').conflicts(
+      new Option('--container', 'delete the node after its last child is deleted').conflicts(
         others('container'),
       ),
     )
     .addOption(
-      new Option('--ttl <duration>', 'removed if unchanged and without children for this long')
+      new Option('--ttl <duration>', 'delete the node once it is unchanged and childless for this long')
         .argParser(parseDurationOption)
         .conflicts(others('ttl')),
     )
     .option('--parents', 'create missing parents')
-    .option('--acl <scheme:id:cdrwa>', 'who may do what, repeatable', parseAclEntry)
+    .option('--acl <scheme:id:cdrwa>', 'ACL entry, repeatable', parseAclEntry)
     .timeout()
     .action((path: string, ...[data, words, flags]: [string?, string[]?, CreateFlags?]) => {
       const given = data === undefined ? [] : [data, ...(words ?? [])];
@@ -158,7 +158,7 @@ export function addCreate(group: Command): void {
       return runCreate(command, { path, ...split, flags: flags ?? {} });
     })
     .examples([
-      ["/config/limits '{}' --parents", 'with missing parents'],
+      ["/config/limits '{}' --parents", 'also create missing parents'],
       ['/jobs/job- @job.json --sequential', 'prints /jobs/job-0000000007'],
       ['/leader "$HOSTNAME" --ephemeral -- ./work', 'exists while ./work runs'],
       ['/config/open x --acl world:anyone:r', 'read-only for everyone'],
@@ -195,7 +195,7 @@ async function runCreate(command: Command, request: CreateRequest): Promise<void
   const { path, text, flags } = request;
   const problem = pathProblem(path, flags.sequential === true);
   if (problem !== undefined)
-    throw new UsageError(`not a path: ${problem}`, 'see `rollcall tree create --help`');
+    throw new UsageError(`invalid path: ${problem}`, 'see `rollcall tree create --help`');
   const data = await readPayload(text);
   await withClient(command, async (client) => {
     if (flags.ephemeral) return createEphemeral(client, request, data);
@@ -213,13 +213,13 @@ async function createEphemeral(
   const created = await session.create(path, data, createOptions(flags));
   // Print to stderr, because stdout belongs to the wrapped command.
   if (commandLine.length > 0)
-    note(`rollcall: created ${printable(created.path)}, until this command ends`);
+    note(`rollcall: created ${printable(created.path)}; it exists until this command exits`);
   const holding = holdNode(session, commandLine);
   // Print only now that the signal handlers are installed: a script that waits for this line may
   // send a signal immediately.
   if (commandLine.length === 0) printText(created.path);
   const { code, signal, lost } = await holding;
-  if (lost !== undefined) throw new Failure(`${created.path} is gone: ${lost}`);
+  if (lost !== undefined) throw new Failure(`the ephemeral node ${created.path} was lost: ${lost}`);
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
 
@@ -263,24 +263,24 @@ function reasonOf({ reason }: AbortSignal): string {
 export function addRm(group: Command): void {
   group
     .child('rm', 'remove a node')
-    .argument('<path>', 'the node', parsePath)
-    .option('-r, --recursive', 'with everything below it')
+    .argument('<path>', 'path of the node', parsePath)
+    .option('-r, --recursive', 'also remove all descendants')
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .dryRun()
     .quickAction(runRm)
     .ifVersion('only if the node has this version')
     .examples([
-      ['/config/limits', 'one node without children'],
-      ['-r /config --dry-run', 'how much would be removed, and who is affected'],
-      ['-r /config', 'with everything below it'],
-      ['/config/limits --if-version 4', 'only if nobody changed it since'],
+      ['/config/limits', 'remove a node that has no children'],
+      ['-r /config --dry-run', 'preview what would be removed and which services are affected'],
+      ['-r /config', 'remove the whole subtree'],
+      ['/config/limits --if-version 4', 'only if the node is still at version 4'],
     ]);
 }
 
 async function runRm(client: api.Client, path: string, options: Flags): Promise<void> {
   const { recursive, version, dryRun } = options;
   if (recursive && version !== undefined) {
-    throw new UsageError('--if-version cannot be combined with -r', 'leave one of them out');
+    throw new UsageError('--if-version cannot be combined with -r', 'omit one of them');
   }
   await onPath(client, path, () => {
     if (dryRun) return rehearse(client, path, options);
@@ -299,13 +299,13 @@ async function removeOne(
     printText(`${path} removed, revision ${revision}`);
   } catch (error) {
     if (!isRollcallError(error, 'NOT_EMPTY')) throw error;
-    throw new Failure(error.message, 'add -r to remove everything below it too');
+    throw new Failure(error.message, 'add -r to remove its descendants too');
   }
 }
 
 async function removeAll(client: api.Client, path: string, by: api.AuditInfo): Promise<void> {
   const { nodes, changes, revision } = await removeSubtree(client, path, by);
-  const how = changes === 1 ? '' : ` in ${changes} changes`;
+  const how = changes === 1 ? '' : ` in ${changes} writes`;
   printText(`${path} removed, ${count(nodes, 'node')}${how}, revision ${revision}`);
 }
 
@@ -324,12 +324,12 @@ async function rehearse(client: api.Client, path: string, options: Flags): Promi
 
 function checkAllowed({ path, stat }: api.TreeNode, { recursive, version }: Flags): void {
   if (version !== undefined && version !== stat.version) {
-    const message = `it would be refused: ${path} has version ${stat.version}`;
-    throw new Failure(message, 'somebody changed it: read it again, then decide');
+    const message = `the removal would be rejected: ${path} has version ${stat.version}`;
+    throw new Failure(message, 'another client changed it: read it again before you retry');
   }
   if (recursive || stat.childCount === 0) return;
-  const message = `it would be refused: ${path} has ${count(stat.childCount, 'child', 'children')}`;
-  throw new Failure(message, 'add -r to remove everything below it too');
+  const message = `the removal would be rejected: ${path} has ${count(stat.childCount, 'child', 'children')}`;
+  throw new Failure(message, 'add -r to remove its descendants too');
 }
 
 async function sumOf(client: api.Client, path: string) {
@@ -371,7 +371,7 @@ async function removeSubtree(
 ): Promise<Removed> {
   const removed: Removed = { by, nodes: 0, changes: 0, revision: 0 };
   if (await removeAtOnce(client, path, removed)) return removed;
-  note('too large for one revision: removing it in parts');
+  note('too large to remove atomically: removing it in batches');
   const timer = setInterval(() => note(`${removed.nodes} nodes removed`), PROGRESS_MS);
   try {
     await removeInPieces(client, path, removed);

@@ -27,14 +27,14 @@ const SESSION_MS = 30_000;
 const CONNECT_MS = 5_000;
 const PASSWORD_BYTES = 16;
 const AUTH_XID = -4;
-const AGAIN = 'check that ZooKeeper runs there, then run this again: it goes on where it stopped';
+const AGAIN = 'check that ZooKeeper is running at that address, then run the command again to continue';
 
 /** An error response from ZooKeeper, with its numeric error code. */
 export class Refusal extends Exit {
   readonly error: number;
 
   constructor(error: number) {
-    super(EXIT.failure, `ZooKeeper answers with error ${error}`, AGAIN);
+    super(EXIT.failure, `ZooKeeper returned error ${error}`, AGAIN);
     this.error = error;
   }
 }
@@ -73,7 +73,7 @@ export class Connection {
     this.#socket = socket;
     socket.on('data', (chunk) => this.#read(chunk));
     socket.on('error', (error) => this.#fail(error.message));
-    socket.on('close', () => this.#fail('it closed the connection'));
+    socket.on('close', () => this.#fail('the server closed the connection'));
   }
 
   /**
@@ -95,7 +95,7 @@ export class Connection {
   static async #openOne(address: string, credential: Secret): Promise<Connection> {
     const socket = connect({ ...parseHostPort(address)!, noDelay: true });
     const connection = new Connection(address, socket);
-    const timer = setTimeout(() => connection.#fail('it does not answer'), CONNECT_MS);
+    const timer = setTimeout(() => connection.#fail('connection timed out'), CONNECT_MS);
     try {
       await once(socket, 'connect').catch(() => undefined);
       await connection.#greet();
@@ -146,7 +146,7 @@ export class Connection {
     });
     welcome.int();
     const timeoutMs = welcome.int();
-    if (timeoutMs <= 0) throw this.#fail('it refused to open a session');
+    if (timeoutMs <= 0) throw this.#fail('the server refused to open a session');
     this.#pings = setInterval(() => this.#ping(timeoutMs), timeoutMs / 3);
   }
 
@@ -158,12 +158,12 @@ export class Connection {
     };
     await this.#send(AUTH_XID, AUTH, write).catch((error: unknown) => {
       const isRefused = error instanceof Refusal && error.error === AUTH_FAILED;
-      throw isRefused ? this.#fail('it does not take that user and password') : error;
+      throw isRefused ? this.#fail('authentication failed: wrong user or password') : error;
     });
   }
 
   #ping(timeoutMs: number): void {
-    if (performance.now() - this.#heardAtMs > timeoutMs) this.#fail('it stopped answering');
+    if (performance.now() - this.#heardAtMs > timeoutMs) this.#fail('the server stopped responding');
     else
       this.#write((writer) => {
         writer.int(PING_XID);
@@ -197,7 +197,7 @@ export class Connection {
     this.#frames.add(chunk);
     for (let frame = this.#frames.next(); frame !== undefined; frame = this.#frames.next())
       this.#answer(new JuteReader(frame));
-    if (this.#frames.refusedLength !== undefined) this.#fail('it is not a ZooKeeper server');
+    if (this.#frames.refusedLength !== undefined) this.#fail('the server does not speak the ZooKeeper protocol');
   }
 
   #answer(reader: JuteReader): void {

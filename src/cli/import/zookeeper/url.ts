@@ -37,6 +37,6 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw new InvalidArgumentError('Expected % with two digits in the password: %25 is a %.');
+    throw new InvalidArgumentError('Invalid percent-encoding in the password: write a literal % as %25.');
   }
 }

@@ -42,7 +42,7 @@ function parse(path: string, text: string): FileSettings {
   const lines = new LineCounter();
   const at = (offset: number): string => `${path}:${lines.linePos(offset).line}`;
   if (text.startsWith(BYTE_ORDER_MARK)) {
-    return { given: {}, problems: [`${path}:1: begins with a byte order mark: save it without`] };
+    return { given: {}, problems: [`${path}:1: the file starts with a byte order mark: save it without one`] };
   }
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const faults = [...document.errors, ...document.warnings].slice(0, FAULTS_MAX);
@@ -52,7 +52,7 @@ function parse(path: string, text: string): FileSettings {
   if (problems.length > 0) return { given: {}, problems };
   if (root === null || (isScalar(root) && root.value === null)) return { given: {}, problems };
   if (!isMap(root)) {
-    return { given: {}, problems: [`${path}:1: must be settings, a line each, as "name: r1"`] };
+    return { given: {}, problems: [`${path}:1: must be a map of settings, one per line, such as "name: r1"`] };
   }
   const plain = (node: Node | null): unknown => node?.toJS(document) ?? null;
   return settingsOf(root.items as readonly SettingPair[], { at, plain });
@@ -87,7 +87,7 @@ function settingsOf(
     const where = at(key.range![0]);
     if (!SETTING_NAMES.includes(name)) {
       problems.push(
-        `${where}: ${name} is not a setting${describeNear(nearNames(name, SETTING_NAMES))}`,
+        `${where}: ${name} is not a known setting${describeNear(nearNames(name, SETTING_NAMES))}`,
       );
     } else {
       given[name] = { value: plain(value), label: `${where}: ${name}` };
@@ -117,7 +117,7 @@ function readBounded(path: string): Buffer {
     if (!fstatSync(file).isFile()) throw new Error('is not a file');
     const buffer = Buffer.alloc(CONFIG_BYTES_MAX + 1);
     const length = readSync(file, buffer, 0, buffer.length, 0);
-    if (length > CONFIG_BYTES_MAX) throw new Error(`has more than ${CONFIG_BYTES_MAX} bytes`);
+    if (length > CONFIG_BYTES_MAX) throw new Error(`is larger than ${CONFIG_BYTES_MAX} bytes`);
     return buffer.subarray(0, length);
   } finally {
     closeSync(file);

@@ -10,7 +10,7 @@ import {
 import type { InitialMember } from '../../../server/data-dir.js';
 
 export const MEMBER_NAME = /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/i;
-export const NAME_RULE = 'must be letters, digits, dots and dashes, at most 63';
+export const NAME_RULE = 'must be at most 63 letters, digits, dots and dashes';
 const QUOTED_LENGTH_MAX = 60;
 
 /** Returns an error message if the member name is invalid, or undefined if it is valid. */
@@ -30,7 +30,7 @@ export function readInitialMembers(given: string | Readonly<Record<string, unkno
   const members = parts.filter((part) => typeof part !== 'string');
   for (const what of ['name', 'peerAddress'] as const) {
     const twice = firstDuplicate(members.map((member) => member[what]));
-    if (twice !== undefined) problems.push(`names ${twice} twice`);
+    if (twice !== undefined) problems.push(`lists ${twice} twice`);
   }
   return { members, problems };
 }
@@ -55,7 +55,7 @@ function memberProblems({ name, peerAddress }: InitialMember): string[] {
   if (place === undefined) return [`has "${peerAddress}" for ${name}, which must be HOST:PORT`];
   if (!isWildcard(place.host)) return [];
   return [
-    `has ${peerAddress} for ${name}: no other member can reach that, name an address of its machine`,
+    `has ${peerAddress} for ${name}: other members cannot connect to a wildcard address; use an address of its machine`,
   ];
 }
 

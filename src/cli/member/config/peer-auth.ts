@@ -85,7 +85,7 @@ export function isProofWanted({ joinSecret, tls }: TrustFiles): boolean {
 
 export function trustProblems(settings: TrustSettings, label: (name: string) => string): string[] {
   const isIdle = settings['join-secret-mode'] && settings['join-secret-file'] === undefined;
-  const idle = isIdle ? [`${label('join-secret-mode')} needs --join-secret-file as well`] : [];
+  const idle = isIdle ? [`${label('join-secret-mode')} also requires --join-secret-file`] : [];
   return [...idle, ...tlsProblems(settings, label)];
 }
 
@@ -93,7 +93,7 @@ function tlsProblems(settings: TrustSettings, label: (name: string) => string): 
   const missing = TLS_FILES.filter((name) => settings[name] === undefined);
   const given = [...TLS_FILES, 'tls' as const].find((name) => settings[name] !== undefined);
   if (given === undefined || missing.length === 0) return [];
-  return [`${label(given)} needs ${missing.map((name) => `--${name}`).join(' and ')} as well`];
+  return [`${label(given)} also requires ${missing.map((name) => `--${name}`).join(' and ')}`];
 }
 
 interface Owner {
@@ -160,7 +160,7 @@ export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
   };
 }
 
-const REMEDY = 'make one with `openssl rand -hex 32`, and give each member the same';
+const REMEDY = 'generate one with `openssl rand -hex 32`, and use the same secret on every member';
 
 /**
  * Reads the join secret from a file. Surrounding whitespace is ignored, because editors often add
@@ -170,7 +170,7 @@ export function readJoinSecret(path: string): Secret<Uint8Array> {
   const secret = Buffer.from(readSmallFile(path).trim());
   if (secret.length >= JOIN_SECRET_BYTES_MIN) return new Secret(secret);
   throw problem(
-    `${path} holds ${secret.length} characters: a join secret has ${JOIN_SECRET_BYTES_MIN} at least`,
+    `${path} contains ${secret.length} characters, but a join secret needs at least ${JOIN_SECRET_BYTES_MIN}`,
   );
 }
 
@@ -179,10 +179,10 @@ function readSmallFile(path: string): string {
     const found = statSync(path);
     if (found.isFile() && found.size <= JOIN_SECRET_BYTES_MAX) return readFileSync(path, 'utf8');
   } catch (error) {
-    throw problem(`the join secret cannot be read: ${(error as Error).message}`);
+    throw problem(`cannot read the join secret: ${(error as Error).message}`);
   }
   throw problem(
-    `${path} is no file with a join secret: that has at most ${JOIN_SECRET_BYTES_MAX} bytes`,
+    `${path} is not a join secret file: expected a regular file of at most ${JOIN_SECRET_BYTES_MAX} bytes`,
   );
 }
 

@@ -93,10 +93,10 @@ const number = (isValid: (number: number) => boolean, rule: string) =>
 const wholeUpTo = (max: number) =>
   number(
     (count) => Number.isInteger(count) && count >= 1 && count <= max,
-    `must be a whole number from 1 to ${max}`,
+    `must be an integer from 1 to ${max}`,
   );
 
-const FOLDER = text((path) => path !== '', 'must be a folder');
+const FOLDER = text((path) => path !== '', 'must be a directory');
 const SWITCH = v.boolean('must be true or false');
 
 const addressesIn = (list: string): string[] => list.split(',').map((part) => part.trim());
@@ -114,10 +114,10 @@ const settingsOf = ({ name: door, settings = [] }: Door) =>
  */
 const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   name: text((name) => MEMBER_NAME.test(name), NAME_RULE),
-  cluster: text(isClusterName, 'must be small letters, digits and dashes, at most 63'),
+  cluster: text(isClusterName, 'must be at most 63 lowercase letters, digits and dashes'),
   'data-dir': FOLDER,
   'initial-members': v.pipe(
-    v.custom<string | Record<string, unknown>>(isTextOrMap, 'must be members with their HOST:PORT'),
+    v.custom<string | Record<string, unknown>>(isTextOrMap, 'must be a list of members with their HOST:PORT addresses'),
     v.rawTransform<string | Record<string, unknown>, readonly InitialMember[]>(
       ({ dataset, addIssue, NEVER }) => {
         const { members, problems } = readInitialMembers(dataset.value);
@@ -137,7 +137,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   listen: text(isHost, HOST_RULE),
   advertise: v.pipe(
     text(isHost, HOST_RULE),
-    v.check((host) => !isWildcard(host), 'must be an address at which others find this member'),
+    v.check((host) => !isWildcard(host), 'must be an address that others can connect to'),
   ),
   ...Object.fromEntries(
     DOORS.flatMap((door) => [
@@ -161,7 +161,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   'backup-dir': FOLDER,
   'backup-every': text(
     (every) => (parseDuration(every) ?? 0) >= BACKUP_EVERY_MS_MIN,
-    'must be a duration of a minute or more, as in 1h',
+    'must be a duration of at least one minute, such as 1h',
   ),
   'backup-keep': wholeUpTo(10_000),
   'log-level': v.picklist(LOG_LEVELS, `must be one of ${LOG_LEVELS.join(', ')}`),
@@ -262,7 +262,7 @@ function parseOne(name: string, given: GivenSetting | undefined, isNeeded: boole
 function missing(name: string): string {
   const text = `${flagOf(name)} is required: as a flag, as ${variableOf(name)}, or as ${name} in a file`;
   return name === 'initial-members'
-    ? `${text}; to join a running cluster, give --join instead`
+    ? `${text}; to join a running cluster, pass --join instead`
     : text;
 }
 
@@ -309,11 +309,11 @@ function newcomer(settings: Settings, label: Label): InitialMember | string {
   const { name, listen, advertise = listen, join } = settings;
   if (join === undefined) return `${label('initial-members')} must contain ${name}, this member`;
   if (isWildcard(advertise))
-    return `${label('listen')} ${listen} is not an address that other members can reach: add --advertise with one that is`;
+    return `${label('listen')} ${listen} is not an address that other members can connect to: add --advertise with a reachable address`;
   const port = settings['peer-port'] ?? DOORS.find((door) => door.name === 'peer')!.port;
   const self = { name, peerAddress: formatHostPort(advertise, port as number) };
   if (others(join, self) === undefined)
-    return `${label('join')} names ${self.peerAddress} alone, which is this member itself`;
+    return `${label('join')} lists only ${self.peerAddress}, which is this member's own address`;
   return self;
 }
 
@@ -342,8 +342,7 @@ function exposureProblems(settings: Settings, doors: readonly Door[], label: Lab
   const open = unprotected(settings, doors).map((door) => `${door.name} ${settings[portOf(door)]}`);
   if (open.length === 0 || insecure) return [];
   return [
-    `${label('listen')} ${listen} can be reached from other machines, and these ports accept anybody: ` +
-      `${open.join(', ')}; add --insecure if the network keeps strangers away`,
+    `${label('listen')} ${listen} is reachable from other machines, and these ports accept unauthenticated connections: ` + `${open.join(', ')}; use --insecure only on a trusted network`,
   ];
 }
 
@@ -369,7 +368,7 @@ function uselessProblems(given: GivenSettings): string[] {
     const names = [portOf(door), ...settingsOf(door).map(({ fullName }) => fullName)];
     const useless = names.map((name) => given[name]).find((one) => one !== undefined);
     if (useless === undefined || given[door.name] !== undefined) return [];
-    return [`${useless.label} needs ${flagOf(door.name)}: nothing would listen there`];
+    return [`${useless.label} requires ${flagOf(door.name)}, which enables that listener`];
   });
 }
 
@@ -434,7 +433,7 @@ function backupsOf(settings: Settings): BackupPlan | undefined {
 function backupProblems(labelOf: (name: string) => string | undefined): string[] {
   if (labelOf('backup-dir') !== undefined) return [];
   const useless = ['backup-every', 'backup-keep'].map(labelOf).filter((one) => one !== undefined);
-  return useless.map((label) => `${label} needs --backup-dir: no backups are taken without it`);
+  return useless.map((label) => `${label} requires --backup-dir: no backups are taken without it`);
 }
 
 /**
@@ -452,22 +451,19 @@ export function reachProblem(
   const { host: listen, port: own } = splitAddress(doors.peer!.listen)!;
   if (port !== own) {
     return (
-      `initial-members sends the others to ${name} at port ${port}, and it listens at port ${own}: leave ` +
-      `--peer-port out, unless something there forwards ${port} to ${own}`
+      `initial-members lists ${name} at port ${port}, but it listens on port ${own}: omit ` + `--peer-port, unless a proxy forwards port ${port} to ${own}`
     );
   }
   if (!isHere(self)) {
     if (isMeant || !isLoopback(listen)) return movedProblem(self, doors.peer!);
     return (
-      `the others look for ${name} at ${host}, and it listens on ${listen} alone: add --listen ` +
-      `${host}, or --listen ${listen} if something there forwards to it`
+      `other members connect to ${name} at ${host}, but it listens only on ${listen}: add --listen ` + `${host}, or --listen ${listen} if a proxy forwards to it`
     );
   }
   const remote = initialMembers.find((member) => !isHere(member));
   if (remote === undefined) return undefined;
   return (
-    `initial-members has ${name} at ${host}, where ${remote.name} (${remote.peerAddress}) would look ` +
-    'for it on its own machine: give it an address that all members reach'
+    `initial-members lists ${name} at the loopback address ${host}, which ${remote.name} (${remote.peerAddress}) ` + 'cannot reach: use an address that all members can reach'
   );
 }
 
@@ -485,8 +481,7 @@ function movedProblem(
   const isOpen = isLoopback(listen) || isWildcard(listen) || [host, ...said].some(isName);
   if (isOpen || said.some((place) => spelled(place) === spelled(host))) return undefined;
   return (
-    `initial-members sends the others to ${name} at ${host}, and it listens on ${listen} alone: write ` +
-    `${name}=${formatHostPort(listen, port)} there, or --listen 0.0.0.0 if ${host} leads here`
+    `initial-members lists ${name} at ${host}, but it listens only on ${listen}: change the entry to ` + `${name}=${formatHostPort(listen, port)}, or use --listen 0.0.0.0 if ${host} routes to this machine`
   );
 }
 
@@ -506,8 +501,7 @@ function newcomerProblem(via: readonly string[], address: string): string | unde
   const remote = via.find((peerAddress) => !isHere({ peerAddress }));
   if (remote === undefined || !isLoopback(splitAddress(address)!.host)) return undefined;
   return (
-    `the others are told ${address}, where ${remote} would look for it on its own machine: add --listen ` +
-    'with an address that all members reach, or --advertise if something forwards to it'
+    `this member advertises the loopback address ${address}, which ${remote} cannot reach: add --listen ` + 'with an address that all members can reach, or --advertise if a proxy forwards to it'
   );
 }
 

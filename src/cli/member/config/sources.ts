@@ -125,6 +125,6 @@ function nearVariables(environment: Environment): string[] {
         known.map((other) => other.slice(PREFIX.length)),
       );
       const names = near.map((other) => `${PREFIX}${other}`);
-      return names.length === 0 ? [] : [`${name} is not a setting${describeNear(names)}`];
+      return names.length === 0 ? [] : [`${name} is not a known setting${describeNear(names)}`];
     });
 }

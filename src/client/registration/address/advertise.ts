@@ -22,10 +22,10 @@ export function advertisedPlace(said: string | number): Advertised | string {
   const digits = text.slice(colon + 1);
   const port = Number(digits);
   if (!PORT.test(digits) || !isPort(port))
-    return `"${text.toWellFormed()}": write HOST:PORT, or a port alone from 1 to ${PORT_MAX}`;
+    return `"${text.toWellFormed()}": expected HOST:PORT or a port from 1 to ${PORT_MAX}`;
   if (colon < 0) return { port };
   const address = hostOf(text);
   if (!text.startsWith('[') && BARE_IPV6.test(address))
-    return `"${text}": write an IPv6 address in brackets, as in [2001:db8::1]:80`;
+    return `"${text}": put an IPv6 address in brackets, as in [2001:db8::1]:80`;
   return addressProblem(address) ?? { address, port };
 }

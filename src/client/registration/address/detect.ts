@@ -97,7 +97,7 @@ export interface Chosen {
 /** The result if other hosts could not reach the server. */
 type Unreachable = { readonly problem: string };
 
-const REMEDY = 'or set option address to the one by which others reach it';
+const REMEDY = 'or set the address option to an address that clients can reach';
 
 /**
  * Chooses which of this host's addresses to advertise, assuming that clients reach the server over
@@ -108,7 +108,7 @@ export function choose(bound: string | undefined, around: Surroundings): Chosen 
   if (bound === undefined || isWildcard(bound)) return chooseAny(bound, around);
   if (isLoopback(bound)) return onLoopback(bound, around);
   if (!isLinkLocal(bound)) return { address: bound, why: 'the server listens on it' };
-  return { problem: `the server listens on ${bound}, which needs a zone: listen on ::, ${REMEDY}` };
+  return { problem: `the server listens on link-local address ${bound}, which needs a zone ID; listen on ::, ${REMEDY}` };
 }
 
 function chooseAny(bound: string | undefined, around: Surroundings): Chosen | Unreachable {
@@ -117,14 +117,14 @@ function chooseAny(bound: string | undefined, around: Surroundings): Chosen | Un
     !isLoopback(address) && !isLinkLocal(address) && isServed(address, bound);
   const route = routes.find(({ from }) => isFit(from));
   if (route !== undefined)
-    return { address: route.from, why: `this machine reaches member ${route.member} from it` };
+    return { address: route.from, why: `it is the source address of the route to member ${route.member}` };
   const members = elsewhere.join(', ');
   if (elsewhere.length === 0) return ofThisMachine(routes, bound);
   const address = own.find(isFit);
   if (address === undefined) {
     const family = bound === '0.0.0.0' ? 'IPv4 ' : '';
-    const text = `this machine has no ${family}address from which it reaches ${members}`;
-    return { problem: `${text}: wait for one, ${REMEDY}` };
+    const text = `this machine has no ${family}address with a route to ${members}`;
+    return { problem: `${text}; wait until it has one, ${REMEDY}` };
   }
   const why = `it is an address of this machine; no route was found to ${members}`;
   return { address, why, isGuess: true };
@@ -140,8 +140,8 @@ function onLoopback(bound: string, { elsewhere: [away] }: Surroundings): Chosen 
     const why = 'the server listens only on it, and the whole cluster runs on this machine';
     return { address: bound, why };
   }
-  const text = `the server listens only on ${bound}, which other machines cannot reach, and member ${away}`;
-  return { problem: `${text} runs on another machine: listen on 0.0.0.0, ${REMEDY}` };
+  const text = `the server listens only on ${bound}, which other machines cannot reach, but member ${away}`;
+  return { problem: `${text} runs on another machine; listen on 0.0.0.0, ${REMEDY}` };
 }
 
 /**
@@ -247,6 +247,6 @@ export class ChosenAddress {
     if (!isRollcallError(error, 'INVALID_ARGUMENT') || error.message === this.#trouble) return;
     this.#trouble = error.message;
     const { address } = this.#chosen;
-    this.#terms.log.warn({ address, error }, 'callers on other machines cannot reach this server');
+    this.#terms.log.warn({ address, error }, 'clients on other machines cannot reach this server');
   }
 }

@@ -125,7 +125,7 @@ export class RollPicker implements experimental.Picker {
    */
   #beyondSubset(options: api.PickOptions): Leaf {
     if (this.#away.length === this.#subset?.length) return this.#leafFor(options);
-    const text = 'every connected instance has reached its limit of requests, or is being probed';
+    const text = 'all connected instances are at their request limit or have a half-open circuit breaker';
     throw new Error(text);
   }
 
@@ -141,7 +141,7 @@ export class RollPicker implements experimental.Picker {
     const connected = isAnybody ? this.#anyConnected() : undefined;
     const found = connected ?? this.#leaves.get(this.terms.view.pick(options).id);
     if (found !== undefined) return found;
-    throw new Error('whoever may be picked is not on the list of the channel');
+    throw new Error("the picked instance is not in the channel's endpoint list");
   }
 
   /**

@@ -174,7 +174,7 @@ function termsFor(instance: api.Instance): SocketTerms {
  */
 function direct(request: ClientRequest, instance: api.Instance, named: string): string | undefined {
   const { authority, base } = httpAddressOf(instance);
-  const problem = 'an instance with a base path needs headers as an object, not as a list';
+  const problem = 'requests to an instance with a base path must pass headers as an object, not an array';
   if (request.headersSent) return base === '' ? undefined : problem;
   request.path = `${base}${request.path}`;
   const host = request.getHeader('host');

@@ -148,7 +148,7 @@ function reference(at: number): Buffer {
 export function nameBytes(name: string): Buffer {
   const labels = name.split('.').map((label) => {
     const bytes = Buffer.from(label, 'latin1');
-    if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX) throw new Error(`no name: ${name}`);
+    if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX) throw new Error(`invalid DNS name: ${name}`);
     return Buffer.concat([Buffer.of(bytes.length), bytes]);
   });
   return Buffer.concat([...labels, Buffer.of(0)]);

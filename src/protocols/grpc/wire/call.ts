@@ -80,7 +80,7 @@ const UNKNOWN: Route = {
     responseSerialize: (message) => message,
   },
   handler: (call) =>
-    call.emit('error', { code: status.UNIMPLEMENTED, details: 'there is no such method here' }),
+    call.emit('error', { code: status.UNIMPLEMENTED, details: 'unknown method' }),
 };
 /**
  * Messages up to this size are copied into one frame. Larger ones are written as header and body,
@@ -92,12 +92,12 @@ const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
 const TOO_LARGE = { code: status.RESOURCE_EXHAUSTED, details: 'the message is too large' };
 const TOO_MUCH = {
   code: status.RESOURCE_EXHAUSTED,
-  details: 'too many unfinished requests on this connection: finish some first',
+  details: 'too many incomplete requests on this connection: finish sending some first',
 };
 const COMPRESSED = { code: status.UNIMPLEMENTED, details: 'compression is not supported' };
 const LATE = {
   code: status.DEADLINE_EXCEEDED,
-  details: 'the request did not come whole in time',
+  details: 'timed out waiting for the complete request',
 };
 const LATE_ANSWER = { code: status.DEADLINE_EXCEEDED, details: 'Deadline exceeded' };
 
@@ -305,7 +305,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
       const message = requestDeserialize(bytes);
       if (requestStream) this.emit('data', message);
       else if (this.request === undefined) this.request = message as Request;
-      else return this.#finish({ code: status.UNIMPLEMENTED, details: 'one request was expected' });
+      else return this.#finish({ code: status.UNIMPLEMENTED, details: 'expected exactly one request message' });
     }
   }
 
@@ -313,7 +313,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     if (this.isOver) return;
     if (this.#route.method.requestStream) this.emit('end');
     else if (this.request !== undefined) this.#runInRoom();
-    else this.#finish({ code: status.UNIMPLEMENTED, details: 'a request was expected' });
+    else this.#finish({ code: status.UNIMPLEMENTED, details: 'the request message is missing' });
   }
 
   #keep(bytes: number): boolean {

@@ -98,7 +98,7 @@ async function caughtUp(roll: Followed<RollSet>, telling: Telling, { after }: Ti
 }
 
 function behind(): RollcallError {
-  const text = 'this member has not caught up with what you have seen elsewhere: ask again';
+  const text = 'this member has not yet caught up with the revision you last saw: retry the request';
   return new RollcallError('BEHIND', text);
 }
 

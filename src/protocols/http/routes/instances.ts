@@ -34,7 +34,7 @@ export async function readService(c: Request, parts: Parts, query: Said): Promis
   const [wait, filter] = [waitOf(query), filterOf(query)];
   if (wantsEvents(c, query)) {
     if (wait === undefined) return followService(c, parts, filter);
-    throw invalid('watch needs neither after nor wait: leave them out');
+    throw invalid('watch cannot be combined with after or wait: remove them');
   }
   const set = await (wait === undefined
     ? parts.rolls.read(c.req.param('service')!, partyOf(c))
@@ -125,7 +125,7 @@ export async function removeInstance(c: Request, parts: Parts, query: Said): Pro
     return sendJson(c, toJson('DeregisterTtlResponse', { revision }));
   }
   if (address !== '' || port !== 0)
-    throw invalid('reason deregisters any holder of the id: leave out address and port, or reason');
+    throw invalid('with reason, the instance is deregistered whoever registered it: remove either address and port, or reason');
   const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, actor });
   const answer = await talk(c, parts, (talking) => talking.run(CATALOG.Deregister, message));
   return sendJson(c, toJson('DeregisterResponse', answer));
@@ -146,7 +146,7 @@ function waitOf(query: Said): Wait | undefined {
   if (waitMs === undefined && after === undefined) return undefined;
   if (waitMs === undefined || after === undefined)
     throw invalid(
-      'to wait for a change, add both ?after=N and &wait=30s, where N is `changed` of the last answer',
+      'to wait for a change, add both ?after=N and &wait=30s, where N is `changed` from the last response',
     );
   return { after, waitMs: Math.min(waitMs, HTTP_WAIT_MS_MAX) };
 }
@@ -196,7 +196,7 @@ export async function pickInstance(c: Request, { rolls }: Parts, query: Said): P
   const candidates = endpoints.filter((one) => passes(one, filter));
   const picked = pickFrom(candidates, Math.random());
   if (picked === undefined) {
-    const those = filter === undefined ? '' : ' that passes the filter';
+    const those = filter === undefined ? '' : ' and matches the filter';
     throw new RollcallError('NO_INSTANCE', `no instance of ${service} is UP${those}`);
   }
   const headers = { 'cache-control': 'no-store' };

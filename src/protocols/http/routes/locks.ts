@@ -23,15 +23,15 @@ export const LOCKS_SHOWN: JsonSchema = objectOf({
     items: objectOf({
       name: { type: 'string' },
       path: { type: 'string' },
-      holder: { type: 'string', description: 'what it says of itself; empty: nobody has it' },
-      fencingToken: { type: 'integer', description: 'rises with every holder' },
-      session: { type: 'integer', description: 'of the holder' },
-      since: { type: 'integer', description: 'it stands in line: milliseconds since 1970' },
-      waiting: { type: 'integer', description: 'so many want it besides' },
+      holder: { type: 'string', description: 'self-description of the holder; empty if the lock is free' },
+      fencingToken: { type: 'integer', description: 'increases with every new holder' },
+      session: { type: 'integer', description: 'session ID of the holder' },
+      since: { type: 'integer', description: 'when the holder joined the queue, in Unix milliseconds' },
+      waiting: { type: 'integer', description: 'number of clients waiting for the lock' },
     }),
   },
   revision: { type: 'integer' },
-  nextAfter: { type: 'string', description: 'not empty: more follow' },
+  nextAfter: { type: 'string', description: 'cursor for the next page; empty on the last page' },
 });
 
 export async function listLocks(c: Request, parts: Parts, { after = '' }: Said): Promise<Response> {

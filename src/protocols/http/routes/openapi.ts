@@ -35,13 +35,13 @@ const refTo = (name: string): JsonSchema => ({ $ref: `${REF}${name}` });
 
 const PROBLEM: JsonSchema = {
   type: 'object',
-  description: 'Match on code; texts change.',
+  description: 'Match on code; the messages may change.',
   properties: {
     status: { type: 'integer' },
     title: { type: 'string' },
-    detail: { type: 'string', description: 'What is wrong.' },
-    hint: { type: 'string', description: 'What to do about it.' },
-    code: { type: 'string', description: 'As in docs/reference/errors.md.' },
+    detail: { type: 'string', description: 'The error message.' },
+    hint: { type: 'string', description: 'How to resolve the error.' },
+    code: { type: 'string', description: 'An error code from docs/reference/errors.md.' },
     reason: {
       type: 'string',
       description: 'A more specific cause, such as TOKEN_EXPIRED. Most errors have none.',
@@ -49,7 +49,7 @@ const PROBLEM: JsonSchema = {
     outcome: {
       type: 'string',
       enum: ['not-applied', 'unknown'],
-      description: 'Whether it certainly had no effect.',
+      description: 'Whether the request is known to have had no effect.',
     },
     retryable: { type: 'boolean', description: 'The same request may succeed later.' },
   },
@@ -108,9 +108,9 @@ function operationOf(route: Route, schemas: Schemas): object {
     ],
     ...bodyOf(route, schemas),
     responses: {
-      200: { description: 'done', content: { 'application/json': { schema }, ...others } },
+      200: { description: 'success', content: { 'application/json': { schema }, ...others } },
       default: {
-        description: 'not done, or nobody knows',
+        description: 'the request failed, or its outcome is unknown',
         content: { 'application/problem+json': { schema: refTo('Problem') } },
       },
     },
@@ -133,7 +133,7 @@ function placesOf({ path }: Route): object[] {
   return names.map((name) => {
     const session = name === 'session' ? fieldSchema('GetSessionRequest', name) : undefined;
     const schema = session ?? { type: 'string' };
-    const description = name === 'path' ? 'names with slashes between them' : undefined;
+    const description = name === 'path' ? 'node path, with segments separated by slashes' : undefined;
     return { name, in: 'path', required: true, schema, ...(description && { description }) };
   });
 }

@@ -19,7 +19,7 @@ import type { Parts } from './route.js';
 export const TARGETS: JsonSchema = {
   type: 'array',
   items: objectOf({
-    targets: { type: 'array', items: { type: 'string' }, description: 'one HOST:PORT' },
+    targets: { type: 'array', items: { type: 'string' }, description: 'a single HOST:PORT' },
     labels: {
       type: 'object',
       additionalProperties: { type: 'string' },

@@ -47,11 +47,11 @@ export function queryOf(c: Request, parameters: Parameters): Said {
     const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (schema === undefined) {
       const known = Object.keys(parameters).join(', ') || 'none';
-      throw invalid(`there is no parameter "${name}" here; known are: ${known}`);
+      throw invalid(`unknown query parameter "${name}"; supported parameters: ${known}`);
     }
     if (schema.type === 'array')
       return [name, texts.map((text) => valueFrom(name, text, schema.items!))];
-    if (texts.length > 1) throw invalid(`${name} stands in the query more than once`);
+    if (texts.length > 1) throw invalid(`query parameter ${name} is given more than once`);
     return [name, valueFrom(name, texts[0]!, schema)];
   });
   return Object.fromEntries(entries);
@@ -73,7 +73,7 @@ export function durationOf(said: Said, name: string): number | undefined {
   const text = said[name];
   if (text === undefined) return undefined;
   const ms = typeof text === 'string' ? parseDuration(text) : undefined;
-  if (ms === undefined) throw invalid(`${name} must be a duration, as 15s or 1m30s`);
+  if (ms === undefined) throw invalid(`${name} must be a duration, such as 15s or 1m30s`);
   return ms;
 }
 
@@ -87,7 +87,7 @@ export async function jsonOf(c: Request): Promise<Said> {
     // Reported below with a generic message, because the parser's error quotes part of the input,
     // which may be a secret.
   }
-  throw invalid('the body must be a JSON object, as in {"port": 8080}');
+  throw invalid('the request body must be a JSON object, such as {"port": 8080}');
 }
 
 function isDeeper(value: unknown, depth: number): boolean {
@@ -116,11 +116,11 @@ export function conditionOf(c: Request): Seen {
   if (match !== undefined && noneMatch !== undefined)
     throw invalid('if-match and if-none-match cannot be combined');
   if (noneMatch === '*') return 'none';
-  if (noneMatch !== undefined) throw invalid('if-none-match must be * where something is written');
+  if (noneMatch !== undefined) throw invalid('if-none-match must be * on a write request');
   if (match === undefined) return 'any';
   if (match === '*') return 'there';
   const [, number] = TAG.exec(match) ?? [];
   if (number === undefined)
-    throw invalid('if-match must be the etag of what you have read, as "1234", or *');
+    throw invalid('if-match must be * or the etag of a previous read, such as "1234"');
   return Number(number);
 }

@@ -25,7 +25,7 @@ export async function readSettings(c: Request, parts: Parts): Promise<Response> 
 export async function writeSettings(c: Request, parts: Parts, query: Said): Promise<Response> {
   const condition = conditionOf(c);
   if (condition === 'none' || condition === 'there')
-    throw invalid('settings always exist: send if-match with the etag that you have read');
+    throw invalid('settings always exist: send if-match with the etag of a previous read');
   const { version: _, revision, ...settings } = await jsonOf(c);
   const { actor = actorOf(c, parts), reason = '' } = query;
   const said = { ...c.req.param(), settings, actor, reason };
@@ -47,7 +47,7 @@ async function versionOf(seen: unknown, c: Request, talking: Conversation): Prom
   const { settings } = await talking.run(CATALOG.GetService, message);
   const { version = 0, revision = 0 } = settings!;
   if (revision === seen) return version;
-  const text = `the settings are those of revision ${revision}, not ${JSON.stringify(seen)}`;
+  const text = `the settings are at revision ${revision}, not ${JSON.stringify(seen)}`;
   throw new RollcallError('BAD_VERSION', text);
 }
 

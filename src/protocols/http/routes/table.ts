@@ -37,37 +37,37 @@ const whole = (description: string): JsonSchema => ({
   description,
 });
 
-const WHY = { reason: text('why, for the audit'), actor: text('who does it, for the audit') };
+const WHY = { reason: text('reason, for the audit log'), actor: text('actor, for the audit log') };
 const FILTER = {
   state: texts('STARTING, UP, DRAINING or DOWN'),
-  zone: text('of the instance'),
-  tag: texts('NAME=VALUE; several must all hold'),
+  zone: text('only instances in this zone'),
+  tag: texts('NAME=VALUE; if repeated, all must match'),
 };
-const WATCH = yes('server-sent events, as with accept: text/event-stream');
-const FOR = text('ends by itself after so long, as 1h; otherwise it stands until it is undone');
+const WATCH = yes('stream server-sent events, like accept: text/event-stream');
+const FOR = text('expires after this duration, such as 1h; otherwise it remains until removed');
 
 function untilFrom(said: Said, { context }: Parts): Said {
   const { for: _, ...rest } = said;
   const forMs = durationOf(said, 'for');
   if (forMs === undefined) return rest;
-  if (said.until !== undefined) throw invalid('say one of for and until');
+  if (said.until !== undefined) throw invalid('specify either for or until, not both');
   return { ...rest, until: Math.floor(context.ports.wallMs()) + forMs };
 }
 
-const LAST_ID = text('id of the last event that you have: goes on behind it');
-const AGAIN = { 'last-event-id': LAST_ID, 'if-none-match': text('etag of what you have') };
-const OVER = { 'if-match': text('etag of what you have seen: writes over nothing else') };
+const LAST_ID = text('id of the last event received; the stream resumes after it');
+const AGAIN = { 'last-event-id': LAST_ID, 'if-none-match': text('etag of your cached response') };
+const OVER = { 'if-match': text('etag of a previous read; the write fails if it has changed') };
 const EVENTS = ['text/event-stream'];
 
 const ROLL: JsonSchema = objectOf({
   instances: {
     type: 'array',
     items: { $ref: '#/components/schemas/Instance' },
-    description: 'in the order of joining',
+    description: 'in registration order',
   },
-  revision: whole('all changes up to it are in there'),
-  changed: whole('revision of the last change: ?after= waits for the next'),
-  clusterEpoch: text('whose revisions those are'),
+  revision: whole('the list includes all changes up to this revision'),
+  changed: whole('revision of the last change; pass it as ?after= to wait for the next'),
+  clusterEpoch: text('the cluster epoch that these revisions belong to'),
 });
 
 const EXPLAINED: JsonSchema = objectOf({
@@ -75,11 +75,11 @@ const EXPLAINED: JsonSchema = objectOf({
     type: 'array',
     items: {
       $ref: '#/components/schemas/Departure',
-      properties: { text: text('its reason in a sentence'), hint: text('what to do') },
+      properties: { text: text('the reason as a sentence'), hint: text('suggested action') },
     },
     description: 'oldest first',
   },
-  revision: whole('as of which that is'),
+  revision: whole('the revision at which the list was read'),
 });
 
 const SERVICES: readonly Route[] = [
@@ -97,8 +97,8 @@ const SERVICES: readonly Route[] = [
     summary: 'the instances of a service; ?after=N&wait=30s waits for a change',
     parameters: {
       ...FILTER,
-      after: whole('`changed` of the last answer'),
-      wait: text('for a change, as 30s'),
+      after: whole('`changed` from the last response'),
+      wait: text('how long to wait for a change, such as 30s'),
       watch: WATCH,
     },
     answer: readService,
@@ -111,7 +111,7 @@ const SERVICES: readonly Route[] = [
     parameters: {
       zone: FILTER.zone,
       tag: FILTER.tag,
-      key: text('of the user, who gets the same version each time while two share the users'),
+      key: text('routing key, such as a user ID; it sticks to one version during a traffic split'),
     },
     media: ['text/plain'],
     answer: pickInstance,
@@ -120,15 +120,15 @@ const SERVICES: readonly Route[] = [
     verb: 'GET',
     path: '/services/{service}/why',
     response: EXPLAINED,
-    summary: 'which instances left, and why; ?id=ID only this one',
-    parameters: { id: text('of the instance; left out: all') },
+    summary: 'departed instances and their reasons; ?id=ID for one instance',
+    parameters: { id: text('instance ID (default: all instances)') },
     answer: explainDepartures,
   },
   {
     verb: 'GET',
     path: '/services/{service}/settings',
     response: 'ServiceSettings',
-    summary: 'the settings of a service for all its callers',
+    summary: 'the settings of a service, shared by all its callers',
     parameters: {},
     answer: readSettings,
   },
@@ -140,22 +140,22 @@ const SERVICES: readonly Route[] = [
     parameters: WHY,
     headers: OVER,
     answer: writeSettings,
-    summary: 'replaces the settings; with `revision` only if nobody has changed them since',
+    summary: 'replaces the settings; with `revision`, only if they are unchanged',
   },
   {
     verb: 'PUT',
     path: '/services/{service}/instances/{id}',
     body: 'RegisterTtlRequest',
     response: 'RegisterTtlResponse',
-    summary: 'registers a server; repeat it before its ttl ends',
-    parameters: { ttl: text('how long the instance stays without another request, such as 15s') },
+    summary: 'registers an instance; repeat before its ttl expires',
+    parameters: { ttl: text('how long the instance stays registered without another request, such as 15s') },
     answer: keepInstance,
   },
   {
     verb: 'DELETE',
     path: '/services/{service}/instances/{id}',
     response: 'DeregisterTtlResponse',
-    summary: 'deregisters your own server, or with ?reason= any server',
+    summary: 'deregisters your own instance, or any instance with ?reason=',
     parameters: {
       ...WHY,
       address: text('only if the instance is registered with this address'),
@@ -165,7 +165,7 @@ const SERVICES: readonly Route[] = [
   },
   operation(
     'PUT /services/{service}/instances/{id}/override',
-    'drains an instance, or refuses its registration',
+    'drains an instance, or blocks its registration',
     {
       of: 'SetOverride',
       query: ['action', 'actor', 'reason'],
@@ -174,12 +174,12 @@ const SERVICES: readonly Route[] = [
       runs: CATALOG.SetOverride,
     },
   ),
-  operation('DELETE /services/{service}/instances/{id}/override', 'undoes that', {
+  operation('DELETE /services/{service}/instances/{id}/override', 'removes the override of an instance', {
     of: 'DeleteOverride',
     query: ['actor', 'reason'],
     runs: CATALOG.DeleteOverride,
   }),
-  operation('GET /overrides', 'instances that are drained, or refused', {
+  operation('GET /overrides', 'instances that are drained or blocked', {
     of: 'Overrides',
     query: ['service', 'after', 'limit'],
     runs: CATALOG.Overrides,
@@ -192,15 +192,15 @@ const SCRAPED: readonly Route[] = [
     path: '/prometheus',
     response: TARGETS,
     answer: listTargets,
-    summary: 'all instances for http_sd_configs; ?service=NAME one service',
-    parameters: { service: text('left out: all') },
+    summary: 'all instances for http_sd_configs; ?service=NAME for one service',
+    parameters: { service: text('service name (default: all services)') },
   },
 ];
 
 const WRITTEN: JsonSchema = objectOf({
-  path: text('of the value'),
-  version: whole('one more with each write'),
-  revision: whole('of the write: the ETag of the value'),
+  path: text('path of the node'),
+  version: whole('incremented by each write'),
+  revision: whole('revision of the write, which is the ETag of the value'),
 });
 
 const VALUES: readonly Route[] = [
@@ -208,15 +208,15 @@ const VALUES: readonly Route[] = [
     verb: 'GET',
     path: '/nodes/{path}',
     isPrivate: true,
-    summary: 'a value; ?list=true the values below it, ?history=true its earlier values',
+    summary: "a node's value; ?list=true for its children, ?history=true for earlier values",
     parameters: {
-      at: whole('the value that this revision wrote'),
-      history: yes('what stands there and stood there, the latest first'),
-      list: yes('what is below it'),
-      recursive: yes('with list and watch: everything below'),
-      after: text('with list: `nextAfter` of the page before'),
-      limit: whole('with list: so many at most'),
-      withData: yes('with list: their values too'),
+      at: whole('return the value written at this revision'),
+      history: yes('return the current and earlier values, newest first'),
+      list: yes('list the children of the node'),
+      recursive: yes('with list or watch: include the whole subtree'),
+      after: text('with list: `nextAfter` from the previous page'),
+      limit: whole('with list: maximum number of nodes'),
+      withData: yes('with list: include the values'),
       watch: WATCH,
     },
     response: {
@@ -235,8 +235,8 @@ const VALUES: readonly Route[] = [
     response: WRITTEN,
     answer: writeValue,
     body: 'bytes',
-    headers: { ...OVER, 'if-none-match': text('*: only when it is new') },
-    summary: 'writes the body as the value; with If-Match only if nobody has changed it since',
+    headers: { ...OVER, 'if-none-match': text('*: write only if the node does not exist') },
+    summary: 'writes the body as the value; with If-Match, only if it is unchanged',
     parameters: { ...WHY, parents: yes('creates missing parents') },
   },
   {
@@ -245,13 +245,13 @@ const VALUES: readonly Route[] = [
     response: 'DeleteResponse',
     answer: deleteValue,
     headers: OVER,
-    summary: 'deletes a value; ?recursive=true also everything below it',
-    parameters: { ...WHY, recursive: yes('also everything below it') },
+    summary: 'deletes a node; ?recursive=true deletes its subtree too',
+    parameters: { ...WHY, recursive: yes('delete the whole subtree') },
   },
 ];
 
 /** A relative time range, which is easier to type than `since` in Unix milliseconds. */
-const LAST = text('only so long back, as 15m');
+const LAST = text('only events within this duration, such as 15m');
 
 function sinceFrom(said: Said, { context }: Parts): Said {
   const { last: _, ...rest } = said;
@@ -262,24 +262,24 @@ function sinceFrom(said: Said, { context }: Parts): Said {
 }
 
 const PAST: readonly Route[] = [
-  question('GET /events', 'what has happened; ?last=15m in the last 15 minutes', {
+  question('GET /events', 'recent cluster events; ?last=15m for the last 15 minutes', {
     of: 'Events',
     query: ['since', 'instance'],
     extra: { last: LAST },
     say: sinceFrom,
     asks: MEMBER.Events,
   }),
-  operation('GET /audit', 'what operators did, the newest first', {
+  operation('GET /audit', 'the audit log of operator actions, newest first', {
     of: 'Audit',
     query: ['before', 'limit', 'values'],
     runs: CLUSTER.Audit,
   }),
-  question('GET /callers', 'clients that follow services through this member', {
+  question('GET /callers', 'clients that watch services through this member', {
     of: 'Callers',
     query: ['service', 'limit'],
     asks: MEMBER.Callers,
   }),
-  question('GET /calls', 'how calls went in the last 15 minutes, or ?minutes=N; ?service=NAME', {
+  question('GET /calls', 'call statistics for the last 15 minutes, or ?minutes=N; ?service=NAME', {
     of: 'Calls',
     query: ['service', 'minutes', 'localOnly'],
     asks: MEMBER.Calls,
@@ -290,13 +290,13 @@ const OPERATORS: readonly Route[] = [
   {
     verb: 'GET',
     path: '/locks',
-    summary: 'all locks: who holds each, and how many wait',
+    summary: 'all locks, with their holders and number of waiters',
     response: LOCKS_SHOWN,
-    parameters: { after: text('`nextAfter` of the page before') },
+    parameters: { after: text('`nextAfter` from the previous page') },
     isPrivate: true,
     answer: listLocks,
   },
-  operation('GET /sessions', 'sessions of clients, the oldest first', {
+  operation('GET /sessions', 'client sessions, oldest first', {
     of: 'ListSessions',
     query: ['after', 'limit'],
     runs: SESSIONS.List,
@@ -306,16 +306,16 @@ const OPERATORS: readonly Route[] = [
     query: ['after', 'limit'],
     runs: SESSIONS.Get,
   }),
-  operation('DELETE /sessions/{session}', 'ends a session, with its instances', {
+  operation('DELETE /sessions/{session}', 'revokes a session and deregisters its instances', {
     of: 'RevokeSession',
     query: ['actor', 'reason'],
     runs: SESSIONS.Revoke,
   }),
-  question('GET /status', 'the state of the member that answers', {
+  question('GET /status', 'the status of the responding member', {
     of: 'Status',
     asks: MEMBER.Status,
   }),
-  question('GET /members', 'all members, as the member that answers sees them', {
+  question('GET /members', 'all members, as the responding member sees them', {
     of: 'Members',
     asks: MEMBER.Members,
   }),

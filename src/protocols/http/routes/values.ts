@@ -35,7 +35,7 @@ export async function readValue(c: Request, parts: Parts, query: Said): Promise<
       return sendJson(c, toJson('ListResponse', await talking.run(TREE.List, asked)));
     }
     if (Object.keys(page).length > 0)
-      throw invalid(`${Object.keys(page).join(', ')} goes with list=true`);
+      throw invalid(`${Object.keys(page).join(', ')} can only be used with list=true`);
     if (history === true)
       return sendJson(c, toJson('HistoryResponse', await pastOf(path, talking)));
     return at === undefined ? valueNow(c, path, talking) : valueThen(c, { path, at }, talking);
@@ -56,7 +56,7 @@ async function valueThen(
   const { values = [] } = await pastOf(path, talking);
   const found = values.find(({ revision }) => revision === at);
   if (found !== undefined) return shown(c, found.data!, found.revision!);
-  const text = `nothing that revision ${at} wrote to ${path} is kept: see ?history=true`;
+  const text = `no value written to ${path} at revision ${at} is retained: see ?history=true`;
   throw new RollcallError('NO_NODE', text);
 }
 
@@ -198,7 +198,7 @@ async function transact(
     return await talking.run(TREE.Transact, message);
   } catch (error) {
     if (!isRollcallError(error, 'GUARD_FAILED')) throw error;
-    const text = `${path} is not as revision ${seen} wrote it: read it again`;
+    const text = `${path} has changed since revision ${seen}: read it again`;
     throw new RollcallError('BAD_VERSION', text);
   }
 }
@@ -243,7 +243,7 @@ const BEFORE = '/api/v1/nodes';
 function pathOf(c: Request): string {
   const encoded = new URL(c.req.url).pathname.slice(BEFORE.length);
   const names = encoded.split('/').map(decoded);
-  if (names.some((name) => name.includes('/'))) throw invalid('a name must not contain /');
+  if (names.some((name) => name.includes('/'))) throw invalid('a path segment must not contain /');
   const path = names.join('/') || ROOT;
   const problem = pathProblem(path);
   if (problem !== undefined) throw invalid(problem);
@@ -254,6 +254,6 @@ function decoded(name: string): string {
   try {
     return decodeURIComponent(name);
   } catch {
-    throw invalid(`"${name}" is no name as addresses have it: encode it with percent signs`);
+    throw invalid(`path segment "${name}" is not valid percent-encoding: URL-encode it`);
   }
 }

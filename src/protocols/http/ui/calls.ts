@@ -111,7 +111,7 @@ function lastHourOf(sight: Sight, service: string): Promise<readonly CallsRow[]>
 
 async function problemIn(sight: Sight, [service, calls]: [string, Calls]): Promise<Problem[]> {
   const minutes = await lastHourOf(sight, service);
-  const place = { cause: `services/${encodeURIComponent(service)}`, causeText: 'Which instances' };
+  const place = { cause: `services/${encodeURIComponent(service)}`, causeText: 'View instances' };
   const usual = minutes.map(({ p99Ms }) => p99Ms).sort((a, b) => a - b);
   if (!isSlow(calls, usual[usual.length >> 1] ?? 0)) return [];
   const text = `One in a hundred calls to ${service} takes ${describeLatency(calls.p99Ms)} or more`;

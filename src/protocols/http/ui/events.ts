@@ -55,7 +55,7 @@ export async function pastSince(sight: Sight, since: number): Promise<Past> {
 }
 
 const UNSEEN =
-  'Events of instances and members are shown in the default namespace, to those who may operate the cluster.';
+  'Instance and member events are shown only in the default namespace, to cluster operators.';
 
 /** Returns the audit entries since the given time, or undefined if the user may not see them. */
 async function actsSince(sight: Sight, since: number): Promise<ShownAct[] | undefined> {

@@ -66,5 +66,5 @@ async function send(c: Context, file: string, headers: Record<string, string>): 
 }
 
 function nothingHere(c: Context): Response {
-  return problem(c, new RollcallError('NO_NODE', `there is no ${c.req.path}`));
+  return problem(c, new RollcallError('NO_NODE', `${c.req.path} not found`));
 }

@@ -45,7 +45,7 @@ const TOKEN = /^[\w.~+/=-]{1,4000}$/;
 
 function placeProblem(c: Request): RollcallError | undefined {
   if (!isOfPage(c.env.incoming!))
-    return new RollcallError('DENIED', 'only the page itself signs in and out');
+    return new RollcallError('DENIED', 'sign-in and sign-out requests must come from the web UI itself');
   const isJson = c.req.header('content-type')?.startsWith('application/json') === true;
   if (isJson || c.req.method === 'DELETE') return undefined;
   return invalid('the content type must be application/json');

@@ -60,7 +60,7 @@ export function survivalIn(picture: Picture | undefined): string {
   if (picture === undefined) return '';
   const { standing, members } = picture;
   const isAlone = members.length === 1 && standing.hasQuorum;
-  if (isAlone) return 'There is one member: while it is down, nothing can be changed.';
+  if (isAlone) return 'The cluster has one member: writes are unavailable while it is down.';
   const text = describeFailures(standing, members);
   return asSentence(text.startsWith('survives') ? `the cluster ${text}` : text);
 }
@@ -71,7 +71,7 @@ export function leaderlessSince(sight: Sight): number {
   return hasQuorum ? 0 : sight.began('no leader', Math.min(confirmationAgeMs, uptimeMs));
 }
 
-const WHAT_TO_DO = { cause: 'cluster', causeText: 'What to do' };
+const WHAT_TO_DO = { cause: 'cluster', causeText: 'View cluster' };
 
 /** Returns the problems of the cluster's members, most severe first. */
 export function memberProblems(sight: Sight, { standing, members }: Picture): Problem[] {
@@ -79,7 +79,7 @@ export function memberProblems(sight: Sight, { standing, members }: Picture): Pr
   const survival = describeFailures(standing, members);
   const problems: Problem[] = [];
   if (isCorrupt) {
-    const text = 'Nothing is served: the members hold different states';
+    const text = "No requests are served: the members' states have diverged";
     problems.push({ level: 'broken', word: 'CORRUPT', text, since: 0, ...WHAT_TO_DO });
   }
   const since = leaderlessSince(sight);
@@ -89,7 +89,7 @@ export function memberProblems(sight: Sight, { standing, members }: Picture): Pr
   }
   for (const row of members) {
     const { name } = row.member;
-    const what = isAbsent(row) ? 'does not answer' : otherTrouble(row, standing, sight.time);
+    const what = isAbsent(row) ? 'is not responding' : otherTrouble(row, standing, sight.time);
     // Without a leader, no member can be following one, so report only unreachable members.
     if (what === undefined || (since > 0 && !isAbsent(row))) continue;
     const from = silentSince(sight, name);
@@ -133,8 +133,8 @@ function describeLeaderless(name: string, members: readonly MemberView[]): strin
   const voters = members.filter(({ member }) => member.voter);
   const heard = voters.filter((row) => !isAbsent(row)).length;
   return heard >= quorumSize(voters.length)
-    ? 'The members have no leader: nothing can be changed'
-    : `${name} hears ${heard} of ${voters.length} members, itself included: nothing can be changed through it`;
+    ? 'The cluster has no leader: writes are unavailable'
+    : `${name} can reach ${heard} of ${voters.length} members, including itself: writes through it are unavailable`;
 }
 
 export async function clusterView(sight: Sight): Promise<Omit<ClusterView, 'frame'>> {
@@ -156,7 +156,7 @@ export async function clusterView(sight: Sight): Promise<Omit<ClusterView, 'fram
     members: picture?.members.map((row) => rowOf(row, picture)) ?? [],
     survival: survivalIn(picture),
     sessions,
-    unseen: found === undefined ? 'Sessions are shown to those who may operate the cluster.' : '',
+    unseen: found === undefined ? 'Sessions are shown only to cluster operators.' : '',
     sessionsInAll: own?.sessions ?? 0,
     nodes: own?.nodes ?? 0,
     watches: own?.watches ?? 0,
@@ -166,7 +166,7 @@ export async function clusterView(sight: Sight): Promise<Omit<ClusterView, 'fram
 function rowOf(row: MemberView, { standing, members }: Picture): MemberRow {
   const { name, address, version } = row.member;
   const isLeaderless = !standing.hasQuorum && !isAbsent(row);
-  const trouble = isLeaderless ? `${name} knows no leader` : (troubleOf(row, standing) ?? '');
+  const trouble = isLeaderless ? `${name} has no leader` : (troubleOf(row, standing) ?? '');
   const behind = behindOf(row, members);
   return {
     name,

@@ -6,7 +6,7 @@ export type Query = Readonly<Record<string, string>>;
 /** Parses a non-negative integer parameter. Returns 0 if it is absent. */
 export function numberOf(text = '0'): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw invalid(`"${text}" is no whole number`);
+  throw invalid(`"${text}" is not a whole number`);
 }
 
 export function placeOf(service: string): string {

@@ -18,7 +18,7 @@ export function serveViews(app: Hono<Exchange>, parts: Parts): () => void {
   const streams = new Streams(makings, parts.streams);
   app.get('/ui/views/:name', async (c) => {
     const name = c.req.param('name');
-    if (!isViewName(name)) throw new RollcallError('NO_NODE', `there is no view called "${name}"`);
+    if (!isViewName(name)) throw new RollcallError('NO_NODE', `unknown view "${name}"`);
     const wanted = wantedBy(c, parts, { name, query: c.req.query() });
     if (c.req.header('accept')?.includes('text/event-stream')) return streams.open(c, wanted);
     const { text, tag } = await makings.look(wanted);
@@ -120,5 +120,5 @@ class Streams {
 
 function asProblem(error: unknown): RollcallError {
   if (isRollcallError(error)) return error;
-  return new RollcallError('INTERNAL', 'internal error of this member: see its log');
+  return new RollcallError('INTERNAL', 'internal error on this member: see its log');
 }

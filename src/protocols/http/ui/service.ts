@@ -35,7 +35,7 @@ export async function serviceView(sight: Sight, query: Query): Promise<Omit<Serv
     callersOf(sight, name),
   ]);
   if (!service.exists && gone.length === 0)
-    throw new RollcallError('NO_NODE', `there is no service ${name}`);
+    throw new RollcallError('NO_NODE', `service ${name} not found`);
   const found = roll.instances.filter((instance) => isWanted(instance, query)).sort(problemsFirst);
   const from = numberOf(query.from);
   const shown = found.slice(from, from + PAGE_ROWS_MAX);
@@ -146,7 +146,7 @@ async function callersOf(
   const own = await sight.own('Callers', request);
   if (own === undefined) {
     const unseen =
-      'Callers are shown in the default namespace, to those who may operate the cluster.';
+      'Callers are shown only in the default namespace, to cluster operators.';
     return { callers: [], silent: [], unseen };
   }
   const { answers, silent } = await sight.others('Callers', request);

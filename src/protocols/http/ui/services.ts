@@ -47,14 +47,14 @@ export function sumOf(rows: readonly Counts[]): Counts {
 }
 
 const LABELS: Readonly<Record<HealthReason, string>> = {
-  none_up: 'NOBODY UP',
+  none_up: 'NONE UP',
   only_suspects: 'SUSPECT',
-  not_ready: 'NOBODY UP',
-  empty: 'NOBODY UP',
-  most_missing: 'SHORT',
+  not_ready: 'NONE UP',
+  empty: 'NONE UP',
+  most_missing: 'TOO FEW',
   calls_failing: 'FAILING',
   suspects: 'SUSPECT',
-  below_expected: 'SHORT',
+  below_expected: 'TOO FEW',
   instances_lost: 'LOST',
   instances_down: 'DOWN',
   idle: '',
@@ -72,12 +72,12 @@ export function healthProblem(row: ServiceRow): Problem {
 /** Links to the departures, unless the cause is among the instances that are still registered. */
 function causeOf(row: ServiceRow): Pick<Problem, 'cause' | 'causeText'> {
   const { name, reason, instances, expected, up, suspect, lost } = row;
-  if (reason === 'calls_failing') return { cause: placeOf(name), causeText: 'Which instances' };
+  if (reason === 'calls_failing') return { cause: placeOf(name), causeText: 'View instances' };
   const isRegistered =
     instances > 0 && lost === 0 && (instances >= expected || instances > up + suspect);
   return isRegistered
-    ? { cause: placeOf(name), causeText: 'See who, and why' }
-    : { cause: `${placeOf(name)}?tab=left`, causeText: 'Who left, and why' };
+    ? { cause: placeOf(name), causeText: 'View instances' }
+    : { cause: `${placeOf(name)}?tab=left`, causeText: 'View departures' };
 }
 
 const ORDERS = {

@@ -23,7 +23,7 @@ export async function valuesView(sight: Sight, query: Query): Promise<Shown> {
   const problem = pathProblem(path);
   if (problem !== undefined) throw invalid(problem);
   const { accessMode } = sight.service.status();
-  if (accessMode !== 'enforce' && !sight.looker.isHere) throw onlyHere('shows values');
+  if (accessMode !== 'enforce' && !sight.looker.isHere) throw onlyHere('returns node values');
   const [value, past, below] = await Promise.all([
     valueAt(sight, path),
     sight.glimpse({ type: 'history', path }, 'history'),

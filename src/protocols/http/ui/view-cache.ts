@@ -102,7 +102,7 @@ export class Makings {
     if (!this.#hasRoom(holder)) this.#sweep();
     if (!this.#hasRoom(holder))
       throw overloaded(
-        'this member already serves as many different views as it can: try again, or another member',
+        'this member has reached its limit of distinct views: retry, or try another member',
       );
     const memory = this.#memories.get(who) ?? new Memory(this.#parts.context.ports);
     this.#memories.set(who, memory);

@@ -36,7 +36,7 @@ export class Frames {
 
   /** Supplies the next chunk. Call it only after `next` has returned undefined. */
   add(chunk: Uint8Array): void {
-    assert(this.#at === this.#chunk.length || this.#refused !== undefined, 'frames were left');
+    assert(this.#at === this.#chunk.length || this.#refused !== undefined, 'the previous chunk still has unread frames');
     this.#chunk = chunk;
     this.#at = 0;
   }

@@ -97,7 +97,7 @@ export class Committed {
   ): void {
     const entry = this.#entries.get(index, term);
     if (entry === undefined || index !== this.last + 1)
-      return this.#problem(`I4: ${name} takes ${index} for committed, behind ${this.last}`);
+      return this.#problem(`I4: ${name} commits ${index}, but the last committed index is ${this.last}`);
     const holdersIn = (logs: readonly Holder[]) =>
       logs.filter((log) => log.hasHad(index, term)).length;
     if (electorates.every((logs) => holdersIn(logs) * 2 <= logs.length)) {

@@ -132,9 +132,9 @@ export class Configurations {
     const { committed, problem } = this.#host;
     const say = (what: string) => problem(`${what}, at ${entry.index} of term ${entry.term}`);
     const before = this.#before(entry);
-    if (before.open) say('I9: a change of the members comes before the last one is committed');
+    if (before.open) say('I9: a membership change was proposed before the previous one was committed');
     const lastTerm = committed.at(committed.last)?.term ?? 0;
-    if (lastTerm < entry.term) say('R7: the members change before the term has committed anything');
+    if (lastTerm < entry.term) say('R7: a membership change was proposed before any entry of its term was committed');
     const changed = differences(before.configuration, next);
     if (changed.length > 1) say(`I9: ${changed.length} members change at once`);
     this.#judgeMembers(before.configuration, next, say);

@@ -77,7 +77,7 @@ export class ConfirmedEnds {
     this.#settle(report, reply);
     if (this.#confirmedMs(raft) >= report.atMs) return;
     this.#problem(
-      `S2: ${this.#member.name} takes touches, and no quorum has answered since they came`,
+      `S2: ${this.#member.name} acknowledges touches, but no quorum has responded since they arrived`,
     );
   }
 
@@ -128,8 +128,8 @@ export class ConfirmedEnds {
     const problemFrom = (fromMs: number) => {
       const earlyMs = fromMs + timeoutMs - askedMs;
       if (earlyMs <= ROUNDING_MS) return undefined;
-      const early = `${earlyMs.toFixed(1)} ms after the last round that a quorum answered`;
-      return `S5: ${name} ends session ${session}, whose ${timeoutMs} ms are over ${early}`;
+      const early = `${earlyMs.toFixed(1)} ms after the last round that a quorum acknowledged`;
+      return `S5: ${name} expires session ${session}, whose ${timeoutMs} ms timeout only elapses ${early}`;
     };
     const begun = problemFrom(this.#rounds.ledFromMs);
     if (begun !== undefined) return this.#problem(begun);

@@ -50,6 +50,6 @@ export class DeadSessions {
     // An attach request may have been in flight long after its client died.
     const silentMs = nowMs - Math.max(goneMs, keptFromMs, attachedMs(id) ?? 0);
     if (silentMs > timeoutMs * (1 + RATE_ERROR) + SLACK_MS)
-      this.#problem(`I13: session ${id} of ${record?.client} lives, nobody for ${silentMs} ms`);
+      this.#problem(`I13: session ${id} of ${record?.client} lives after ${silentMs} ms without a heartbeat`);
   }
 }

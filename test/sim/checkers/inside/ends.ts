@@ -21,15 +21,15 @@ export class Ends {
       this.#problem(`I21: ${name} stopped: ${failure.stack}`);
       sim.failure = undefined;
     }
-    if (sim.fencings > 0) this.#problem(`I8: ${name} was fenced, and its state was never wrong`);
+    if (sim.fencings > 0) this.#problem(`I8: ${name} was fenced although its state was never wrong`);
     sim.fencings = 0;
     if (sim.member?.core.parts.integrity.split !== undefined)
-      this.#problem(`I8: ${name} sees a split, and nobody's state is wrong`);
+      this.#problem(`I8: ${name} sees a split although no member's state is wrong`);
   }
 
   final({ standing }: Pick<SimCluster, 'standing'>, committed: number): void {
     for (const { name, member, isServing, told } of standing) {
-      if (isServing === false) this.#problem(`I21: ${name} opens no doors: ${told?.text}`);
+      if (isServing === false) this.#problem(`I21: ${name} is not serving clients: ${told?.text}`);
       if (member === undefined) this.#problem(`I21: ${name} is down`);
       else if (member.core.parts.quarantine.isOn) this.#problem(`I21: ${name} is in quarantine`);
       else this.#checkLevel(name, member.core.tree.revision, committed);

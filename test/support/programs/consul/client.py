@@ -1,4 +1,4 @@
-"""What a program does with py-consul: the same acts as go/main.go."""
+"""Test client for py-consul, with the same subcommands as go/main.go."""
 import signal
 import sys
 import time
@@ -28,9 +28,9 @@ def serve(client, service, name, port):
     # A new TTL check starts as critical, so pass it right away.
     agent.check.ttl_pass(f"service:{name}")
     print("registered", flush=True)
-    told = []
-    signal.signal(signal.SIGTERM, lambda *_: told.append(True))
-    while not told:
+    signals = []
+    signal.signal(signal.SIGTERM, lambda *_: signals.append(True))
+    while not signals:
         time.sleep(1)
         try:
             agent.check.ttl_pass(f"service:{name}")
@@ -39,6 +39,6 @@ def serve(client, service, name, port):
     agent.service.deregister(name)
 
 
-act, address, *rest = sys.argv[1:]
+subcommand, address, *rest = sys.argv[1:]
 host, port = address.split(":")
-{"follow": follow, "serve": serve}[act](consul.Consul(host=host, port=int(port)), *rest)
+{"follow": follow, "serve": serve}[subcommand](consul.Consul(host=host, port=int(port)), *rest)

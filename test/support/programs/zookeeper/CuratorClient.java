@@ -67,27 +67,27 @@ final class CuratorClient {
 
   private void operations() {
     Steps.feature("basic operations");
-    Steps.step("a node comes with its parents and goes with its children", () -> {
+    Steps.step("creates a node with its parents and deletes it with its children", () -> {
       client.create().creatingParentsIfNeeded().forPath("/a/b/c", "deep".getBytes(UTF_8));
       Steps.same("deep", new String(client.getData().forPath("/a/b/c"), UTF_8));
       client.delete().guaranteed().deletingChildrenIfNeeded().forPath("/a");
       Steps.same(null, client.checkExists().forPath("/a"));
     });
-    Steps.step("created or set, compressed, in a namespace", () -> {
+    Steps.step("orSetData creates and then updates a compressed node in a namespace", () -> {
       CuratorFramework inner = client.usingNamespace("inner");
       inner.create().orSetData().compressed().forPath("/x", "one".getBytes(UTF_8));
       inner.create().orSetData().compressed().forPath("/x", "two".getBytes(UTF_8));
       Steps.same("two", new String(inner.getData().decompressed().forPath("/x"), UTF_8));
       Steps.same(1, client.checkExists().forPath("/inner/x").getVersion());
     });
-    Steps.step("in the background", () -> {
+    Steps.step("a background create calls its callback", () -> {
       BlockingQueue<String> answers = new LinkedBlockingQueue<>();
       client.create().inBackground((at, event) -> answers.add(event.getType() + " " + event.getName()))
           .forPath("/later");
       Steps.same("CREATE /later", answers.poll(20, TimeUnit.SECONDS));
     });
     Steps.feature("ephemerals and sequences");
-    Steps.step("a protected node is found again by its name", () -> {
+    Steps.step("a protected ephemeral node has a GUID prefix and belongs to the session", () -> {
       String path = client.create().creatingParentsIfNeeded().withProtection()
           .withMode(CreateMode.EPHEMERAL_SEQUENTIAL).forPath("/protected/n-");
       Steps.same(true, path.matches("/protected/_c_[0-9a-f-]{36}-n-0000000000"));
@@ -99,7 +99,7 @@ final class CuratorClient {
   private void watches() {
     BlockingQueue<String> seen = new LinkedBlockingQueue<>();
     Steps.feature("watches");
-    Steps.step("a watcher hears once", () -> {
+    Steps.step("a one-shot watcher fires only once", () -> {
       client.create().forPath("/seen");
       client.getData().usingWatcher((org.apache.zookeeper.Watcher) (event) -> seen.add(text(event)))
           .forPath("/seen");
@@ -109,7 +109,7 @@ final class CuratorClient {
       Steps.same(0, seen.size());
     });
     Steps.feature("persistent watches");
-    Steps.step("a persistent watcher hears everything below", () -> {
+    Steps.step("a recursive persistent watcher receives events for descendants", () -> {
       try (PersistentWatcher watcher = new PersistentWatcher(client, "/seen", true)) {
         watcher.getListenable().addListener((event) -> seen.add(text(event)));
         watcher.start();
@@ -130,7 +130,7 @@ final class CuratorClient {
 
   private void transactions() {
     Steps.feature("transactions");
-    Steps.step("all or nothing", () -> {
+    Steps.step("a transaction applies all of its operations or none", () -> {
       List<CuratorTransactionResult> results = client.transaction().forOperations(
           client.transactionOp().create().forPath("/tx", new byte[1]),
           client.transactionOp().setData().withVersion(0).forPath("/tx", new byte[2]),
@@ -146,7 +146,7 @@ final class CuratorClient {
 
   private void accessLists() {
     Steps.feature("access lists");
-    Steps.step("a client with credentials keeps what it creates to itself", () -> {
+    Steps.step("only the authenticated creator can read a node with CREATOR_ALL_ACL", () -> {
       CuratorFramework owner = CuratorFrameworkFactory.builder()
           .connectString(members)
           .retryPolicy(new RetryOneTime(100))
@@ -172,30 +172,30 @@ final class CuratorClient {
 
   private void containersAndTtl() {
     Steps.feature("containers and ttl");
-    Steps.step("containers are made on the way, a ttl node is kept for as long as wanted", () -> {
+    Steps.step("creates parent containers, and keeps a TTL node alive until it is closed", () -> {
       client.create().creatingParentContainersIfNeeded().forPath("/crate/inner/x");
       Steps.same(1, client.checkExists().forPath("/crate/inner").getNumChildren());
       PersistentTtlNode node = new PersistentTtlNode(client, "/kept", 1_500, new byte[0]);
       node.start();
-      Steps.until("it is kept", () -> client.checkExists().forPath("/kept/touch") != null);
+      Steps.until("the touch node exists", () -> client.checkExists().forPath("/kept/touch") != null);
       node.close();
-      Steps.until("it is left", () -> client.checkExists().forPath("/kept/touch") == null);
+      Steps.until("the touch node is deleted", () -> client.checkExists().forPath("/kept/touch") == null);
     });
   }
 
   private void faults() throws Exception {
     Steps.feature("a member stopped");
-    Steps.step("lock, leadership and cache go on at another", () -> {
+    Steps.step("lock, leadership and cache survive failover to another member", () -> {
       String port = Plain.port(client.getZookeeperClient().getZooKeeper());
       survives("/member", "kill " + port);
     });
     Steps.ask("start all");
     Steps.feature("the leader killed");
-    Steps.step("what is created meanwhile is created once", this::createsOnce);
+    Steps.step("protected creates during a leader failure are applied exactly once", this::createsOnce);
     Steps.ask("start all");
-    Steps.step("lock, leadership and cache go on", () -> survives("/leader", "kill leader"));
+    Steps.step("lock, leadership and cache survive a leader failure", () -> survives("/leader", "kill leader"));
     Steps.feature("expiry");
-    Steps.step("what was lost is told, and taken again", this::expires);
+    Steps.step("reports LOST after session expiry and recreates the ephemeral node", this::expires);
   }
 
   private void createsOnce() throws Exception {
@@ -210,7 +210,7 @@ final class CuratorClient {
         throw new IllegalStateException(problem);
       }
     });
-    Steps.until("it is at work", () -> client.checkExists().forPath("/once").getNumChildren() > 50);
+    Steps.until("more than 50 nodes are created", () -> client.checkExists().forPath("/once").getNumChildren() > 50);
     Steps.ask("kill leader");
     all.get(30, TimeUnit.SECONDS);
     Steps.same(1_000, client.checkExists().forPath("/once").getNumChildren());
@@ -232,7 +232,7 @@ final class CuratorClient {
     other.create().creatingParentsIfNeeded().forPath(path + "/cached");
     Steps.same(path + "/cached", seen.poll(20, TimeUnit.SECONDS));
     Steps.same(false, new InterProcessMutex(other, path + "/lock").acquire(0, TimeUnit.SECONDS));
-    Steps.until("it leads again", latch::hasLeadership);
+    Steps.until("the latch regains leadership", latch::hasLeadership);
     lock.release();
     latch.close();
     cache.close();
@@ -252,7 +252,7 @@ final class CuratorClient {
     Steps.ask("freeze /frozen");
     while (states.poll(20, TimeUnit.SECONDS) != ConnectionState.LOST) continue;
     Steps.same(ConnectionState.RECONNECTED, states.poll(20, TimeUnit.SECONDS));
-    Steps.until("the node is there again", () -> client.checkExists().forPath("/frozen") != null);
+    Steps.until("the node is recreated", () -> client.checkExists().forPath("/frozen") != null);
     Steps.same(false, before == client.checkExists().forPath("/frozen").getEphemeralOwner());
     node.close();
     frozen.close();

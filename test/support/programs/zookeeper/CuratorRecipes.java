@@ -57,7 +57,7 @@ final class CuratorRecipes {
 
   private void locks() {
     Steps.feature("locks");
-    Steps.step("a mutex is held by one, again and again", () -> {
+    Steps.step("a mutex is exclusive and reentrant", () -> {
       InterProcessMutex first = new InterProcessMutex(one, "/mutex");
       InterProcessMutex second = new InterProcessMutex(two, "/mutex");
       first.acquire();
@@ -69,7 +69,7 @@ final class CuratorRecipes {
       Steps.same(true, second.acquire(20, TimeUnit.SECONDS));
       second.release();
     });
-    Steps.step("its holder hears when somebody wants it back", () -> {
+    Steps.step("the holder of a revocable mutex is notified of a revocation request", () -> {
       CountDownLatch wanted = new CountDownLatch(1);
       InterProcessMutex held = new InterProcessMutex(one, "/revocable");
       held.makeRevocable((lock) -> wanted.countDown());
@@ -78,7 +78,7 @@ final class CuratorRecipes {
       Steps.same(true, wanted.await(20, TimeUnit.SECONDS));
       held.release();
     });
-    Steps.step("readers share, a writer does not", () -> {
+    Steps.step("a read-write lock admits several readers but excludes a writer", () -> {
       InterProcessReadWriteLock first = new InterProcessReadWriteLock(one, "/shared");
       InterProcessReadWriteLock second = new InterProcessReadWriteLock(two, "/shared");
       first.readLock().acquire();
@@ -89,7 +89,7 @@ final class CuratorRecipes {
       Steps.same(true, second.writeLock().acquire(20, TimeUnit.SECONDS));
       second.writeLock().release();
     });
-    Steps.step("a semaphore has so many places, several locks are taken as one", () -> {
+    Steps.step("a semaphore enforces its limit, and a multi-lock acquires all of its locks", () -> {
       InterProcessSemaphoreV2 places = new InterProcessSemaphoreV2(one, "/places", 2);
       var held = places.acquire(2);
       InterProcessSemaphoreV2 others = new InterProcessSemaphoreV2(two, "/places", 2);
@@ -106,24 +106,24 @@ final class CuratorRecipes {
 
   private void elections() {
     Steps.feature("elections");
-    Steps.step("a latch passes on", () -> {
+    Steps.step("a leader latch passes leadership on when the leader closes it", () -> {
       LeaderLatch first = new LeaderLatch(one, "/latch", "first");
       LeaderLatch second = new LeaderLatch(two, "/latch", "second");
       first.start();
       first.await();
       second.start();
-      Steps.until("both take part", () -> second.getParticipants().size() == 2);
+      Steps.until("both participants have joined", () -> second.getParticipants().size() == 2);
       Steps.same("first", second.getLeader().getId());
       first.close();
       Steps.same(true, second.await(20, TimeUnit.SECONDS));
       second.close();
     });
-    Steps.step("selectors take turns", () -> {
+    Steps.step("a leader selector elects the next participant when the leader is interrupted", () -> {
       BlockingQueue<String> leaders = new LinkedBlockingQueue<>();
       LeaderSelector first = selector(one, "first", leaders);
       Steps.same("first", leaders.poll(20, TimeUnit.SECONDS));
       LeaderSelector second = selector(two, "second", leaders);
-      Steps.until("both take part", () -> second.getParticipants().size() == 2);
+      Steps.until("both participants have joined", () -> second.getParticipants().size() == 2);
       first.interruptLeadership();
       Steps.same("second", leaders.poll(20, TimeUnit.SECONDS));
       first.close();
@@ -148,7 +148,7 @@ final class CuratorRecipes {
 
   private void barriers() {
     Steps.feature("barriers");
-    Steps.step("a barrier holds until it is taken away", () -> {
+    Steps.step("a barrier blocks until it is removed", () -> {
       DistributedBarrier barrier = new DistributedBarrier(one, "/barrier");
       barrier.setBarrier();
       two.sync().forPath("/");
@@ -157,7 +157,7 @@ final class CuratorRecipes {
       barrier.removeBarrier();
       Steps.same(true, seen.waitOnBarrier(20, TimeUnit.SECONDS));
     });
-    Steps.step("two enter and leave together", () -> {
+    Steps.step("two clients enter and leave a double barrier together", () -> {
       DistributedDoubleBarrier first = new DistributedDoubleBarrier(one, "/double", 2);
       DistributedDoubleBarrier second = new DistributedDoubleBarrier(two, "/double", 2);
       CompletableFuture<Void> both = CompletableFuture.runAsync(() -> pass(second));
@@ -178,7 +178,7 @@ final class CuratorRecipes {
 
   private void queues() {
     Steps.feature("queues");
-    Steps.step("items arrive in order, by priority, and when their time has come", () -> {
+    Steps.step("queues deliver items in FIFO, priority and delay order", () -> {
       BlockingQueue<String> taken = new LinkedBlockingQueue<>();
       DistributedQueue<String> plain = builder(null, "/queue").buildQueue();
       DistributedQueue<String> plainTaker = builder(taken, "/queue").buildQueue();
@@ -204,7 +204,7 @@ final class CuratorRecipes {
         queue.close();
       }
     });
-    Steps.step("a simple queue is ZooKeeper's own", () -> {
+    Steps.step("a simple queue delivers an item to another client", () -> {
       new SimpleDistributedQueue(one, "/simple").offer("x".getBytes(UTF_8));
       Steps.same("x", new String(new SimpleDistributedQueue(two, "/simple").take(), UTF_8));
     });
@@ -237,13 +237,13 @@ final class CuratorRecipes {
 
   private void counters() {
     Steps.feature("counters");
-    Steps.step("a shared count is seen by all, an atomic one loses nothing", () -> {
+    Steps.step("a shared count reaches other clients, and an atomic counter loses no increments", () -> {
       SharedCount first = new SharedCount(one, "/count", 1);
       SharedCount second = new SharedCount(two, "/count", 1);
       first.start();
       second.start();
       first.setCount(7);
-      Steps.until("the other sees it", () -> second.getCount() == 7);
+      Steps.until("the second client sees the new count", () -> second.getCount() == 7);
       first.close();
       second.close();
       CompletableFuture<Void> both = CompletableFuture.runAsync(() -> count(two));
@@ -274,7 +274,7 @@ final class CuratorRecipes {
    */
   private void caches() {
     Steps.feature("caches");
-    Steps.step("each kind ends up with what the tree has", () -> {
+    Steps.step("every cache type converges to the contents of the tree", () -> {
       one.create().creatingParentsIfNeeded().forPath("/cached/old/deep", new byte[1]);
       CuratorCache whole = CuratorCache.build(two, "/cached");
       TreeCache tree = new TreeCache(one, "/cached");
@@ -288,11 +288,11 @@ final class CuratorRecipes {
       for (int i = 0; i < 50; i++) one.create().forPath("/cached/" + i, new byte[i]);
       one.setData().forPath("/cached/old/deep", new byte[9]);
       one.delete().forPath("/cached/7");
-      Steps.until("the whole", () -> whole.size() == 52 && length(whole, "/cached/old/deep") == 9);
-      Steps.until("the tree", () -> tree.getCurrentChildren("/cached").size() == 50
+      Steps.until("CuratorCache is current", () -> whole.size() == 52 && length(whole, "/cached/old/deep") == 9);
+      Steps.until("TreeCache is current", () -> tree.getCurrentChildren("/cached").size() == 50
           && tree.getCurrentData("/cached/old/deep").getData().length == 9);
-      Steps.until("the children", () -> children.getCurrentData().size() == 50);
-      Steps.until("the node", () -> node.getCurrentData().getData().length == 9);
+      Steps.until("PathChildrenCache is current", () -> children.getCurrentData().size() == 50);
+      Steps.until("NodeCache is current", () -> node.getCurrentData().getData().length == 9);
       for (AutoCloseable cache : List.of(whole, tree, children, node)) cache.close();
     });
   }
@@ -303,14 +303,14 @@ final class CuratorRecipes {
 
   private void groups() {
     Steps.feature("groups");
-    Steps.step("members see each other come and go", () -> {
+    Steps.step("group members see each other join and leave", () -> {
       GroupMember first = new GroupMember(one, "/group", "first");
       GroupMember second = new GroupMember(two, "/group", "second");
       first.start();
       second.start();
-      Steps.until("both are there", () -> first.getCurrentMembers().size() == 2);
+      Steps.until("both members have joined", () -> first.getCurrentMembers().size() == 2);
       second.close();
-      Steps.until("one is left", () -> first.getCurrentMembers().size() == 1);
+      Steps.until("one member remains", () -> first.getCurrentMembers().size() == 1);
       first.close();
     });
   }

@@ -59,8 +59,8 @@ final class JavaClient {
       client.delete("/basic", 1);
       Steps.same(null, client.exists("/basic", false));
     });
-    Steps.step("a stat tells what happened to a node", this::stat);
-    Steps.step("what cannot be is refused by name", () -> {
+    Steps.step("a node's stat reflects its changes", this::stat);
+    Steps.step("invalid operations fail with the matching KeeperException", () -> {
       Plain.create(client, "/taken");
       Plain.create(client, "/taken/child");
       Steps.fails(KeeperException.NodeExistsException.class, () -> Plain.create(client, "/taken"));
@@ -70,7 +70,7 @@ final class JavaClient {
           () -> client.setData("/taken", new byte[0], 7));
       Steps.fails(KeeperException.NoNodeException.class, () -> Plain.read(client, "/nobody"));
     });
-    Steps.step("a node needs no data", () -> {
+    Steps.step("a node can be created with null data", () -> {
       client.create("/null", null, OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
       byte[] data = client.getData("/null", false, null);
       Steps.same(true, data == null || data.length == 0);
@@ -82,8 +82,8 @@ final class JavaClient {
       client.create("/large", large, OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
       Steps.same(7, (int) client.getData("/large", false, null)[999_999]);
     });
-    Steps.step("a thousand requests at once are answered in order", this::pipeline);
-    Steps.step("everything below a path is counted, the configuration read, the caller known", () -> {
+    Steps.step("1000 pipelined requests complete in order", this::pipeline);
+    Steps.step("getAllChildrenNumber, getConfig and whoAmI succeed", () -> {
       Steps.same(1, client.getAllChildrenNumber("/taken"));
       client.getConfig(false, new Stat());
       Steps.same("[config, quota]", Plain.children(client, "/zookeeper").toString());
@@ -135,7 +135,7 @@ final class JavaClient {
 
   private void ephemeralsAndSequences() {
     Steps.feature("ephemerals and sequences");
-    Steps.step("numbers grow and are never given twice", () -> {
+    Steps.step("sequence numbers increase and are never reused", () -> {
       Plain.create(client, "/seq");
       CreateMode mode = CreateMode.PERSISTENT_SEQUENTIAL;
       Steps.same("/seq/n-0000000000", Plain.create(client, "/seq/n-", "", mode));
@@ -143,7 +143,7 @@ final class JavaClient {
       client.delete("/seq/n-0000000001", -1);
       Steps.same("/seq/0000000002", Plain.create(client, "/seq/", "", mode));
     });
-    Steps.step("an ephemeral node has no children and goes with its session", () -> {
+    Steps.step("an ephemeral node cannot have children and is deleted with its session", () -> {
       ZooKeeper other = Plain.open(members, Plain.TIMEOUT_MS);
       Plain.Events events = new Plain.Events();
       String path = Plain.create(other, "/seq/e-", "", CreateMode.EPHEMERAL_SEQUENTIAL);
@@ -161,7 +161,7 @@ final class JavaClient {
 
   private void watches() {
     Steps.feature("watches");
-    Steps.step("each is told once, before any answer that shows the change", () -> {
+    Steps.step("a watch fires once, before any response that reflects the change", () -> {
       Plain.Events events = new Plain.Events();
       Steps.same(null, client.exists("/watched", events));
       Plain.create(client, "/watched");
@@ -176,7 +176,7 @@ final class JavaClient {
       Steps.same("NodeChildrenChanged /watched", events.next());
       Steps.same(0, events.waiting());
     });
-    Steps.step("a deletion is told to both kinds, and to those who watch the parent", () -> {
+    Steps.step("a deletion fires data watches, child watches and the parent's child watch", () -> {
       Plain.Events data = new Plain.Events();
       Plain.Events children = new Plain.Events();
       Plain.Events parent = new Plain.Events();
@@ -188,7 +188,7 @@ final class JavaClient {
       Steps.same("NodeDeleted /watched/child", children.next());
       Steps.same("NodeChildrenChanged /watched", parent.next());
     });
-    Steps.step("a watch can be taken back", () -> {
+    Steps.step("a removed watch does not fire", () -> {
       Plain.Events events = new Plain.Events();
       client.getData("/watched", events, null);
       client.removeWatches("/watched", events, WatcherType.Data, false);
@@ -202,7 +202,7 @@ final class JavaClient {
 
   private void persistentWatches() {
     Steps.feature("persistent watches");
-    Steps.step("one at a node tells of the node and its children", () -> {
+    Steps.step("a persistent watch reports changes to the node and its children", () -> {
       Plain.Events events = new Plain.Events();
       Plain.create(client, "/lasting");
       client.addWatch("/lasting", events, AddWatchMode.PERSISTENT);
@@ -215,7 +215,7 @@ final class JavaClient {
       client.removeWatches("/lasting", events, WatcherType.Any, false);
       Steps.same("PersistentWatchRemoved /lasting", events.next());
     });
-    Steps.step("a recursive one tells of everything below", () -> {
+    Steps.step("a recursive persistent watch reports changes to all descendants", () -> {
       Plain.Events events = new Plain.Events();
       client.addWatch("/lasting", events, AddWatchMode.PERSISTENT_RECURSIVE);
       Plain.create(client, "/lasting/0/deep");
@@ -231,7 +231,7 @@ final class JavaClient {
 
   private void transactions() {
     Steps.feature("transactions");
-    Steps.step("all of it happens, at one point", () -> {
+    Steps.step("a multi applies all of its operations atomically", () -> {
       Plain.create(client, "/multi");
       List<OpResult> results = client.multi(List.of(
           Op.check("/multi", 0),
@@ -242,14 +242,14 @@ final class JavaClient {
       Steps.same(1, ((OpResult.SetDataResult) results.get(2)).getStat().getVersion());
       Steps.same(List.of(), Plain.children(client, "/multi"));
     });
-    Steps.step("or nothing of it, and the one at fault is named", () -> {
+    Steps.step("a failed multi applies nothing and identifies the failing operation", () -> {
       List<Op> operations = List.of(
           Op.setData("/multi", new byte[3], -1),
           Op.check("/multi", 99),
           Op.create("/multi/b", new byte[0], OPEN_ACL_UNSAFE, CreateMode.PERSISTENT));
       try {
         client.multi(operations);
-        throw new AssertionError("it went through");
+        throw new AssertionError("expected the multi to fail");
       } catch (KeeperException.BadVersionException refused) {
         List<Integer> codes = refused.getResults().stream()
             .map((one) -> ((OpResult.ErrorResult) one).getErr()).toList();
@@ -257,7 +257,7 @@ final class JavaClient {
       }
       Steps.same(2, client.getData("/multi", false, null).length);
     });
-    Steps.step("several reads at one point", () -> {
+    Steps.step("a read-only multi returns a result for each read", () -> {
       List<OpResult> results = client.multi(List.of(
           Op.getData("/multi"), Op.getChildren("/"), Op.getData("/nobody")));
       Steps.same(2, ((OpResult.GetDataResult) results.get(0)).getData().length);
@@ -268,7 +268,7 @@ final class JavaClient {
 
   private void accessLists() {
     Steps.feature("access lists");
-    Steps.step("what its creator alone may do, nobody else does", () -> {
+    Steps.step("only the creator's credentials can read a node with CREATOR_ALL_ACL", () -> {
       ZooKeeper owner = Plain.open(members, Plain.TIMEOUT_MS);
       owner.addAuthInfo("digest", "ann:secret".getBytes(UTF_8));
       owner.create("/private", "hers".getBytes(UTF_8), CREATOR_ALL_ACL, CreateMode.PERSISTENT);
@@ -283,7 +283,7 @@ final class JavaClient {
       Steps.same("hers", Plain.read(client, "/private"));
       owner.close();
     });
-    Steps.step("a list is changed by version", () -> {
+    Steps.step("setACL checks the ACL version", () -> {
       Plain.create(client, "/public");
       int allowed = ZooDefs.Perms.READ | ZooDefs.Perms.ADMIN;
       List<ACL> list = list(allowed, ZooDefs.Ids.ANYONE_ID_UNSAFE);
@@ -294,7 +294,7 @@ final class JavaClient {
           () -> client.setData("/public", new byte[0], -1));
       Steps.same(list, client.getACL("/public", new Stat()));
     });
-    Steps.step("an address is an identity; a scheme that nobody knows is refused", () -> {
+    Steps.step("the ip scheme matches the client's address, and an unknown scheme is rejected", () -> {
       List<ACL> local = list(ZooDefs.Perms.ALL, new Id("ip", "127.0.0.1"));
       client.create("/local", new byte[0], local, CreateMode.PERSISTENT);
       Steps.same("", Plain.read(client, "/local"));
@@ -317,7 +317,7 @@ final class JavaClient {
 
   private void containersAndTtl() {
     Steps.feature("containers and ttl");
-    Steps.step("both kinds are created, and a node goes when its time is over", () -> {
+    Steps.step("creates container and TTL nodes, and deletes a TTL node when it expires", () -> {
       Plain.create(client, "/box", "", CreateMode.CONTAINER);
       Steps.same(0L, client.exists("/box", false).getEphemeralOwner());
       Plain.Events events = new Plain.Events();
@@ -332,7 +332,7 @@ final class JavaClient {
   private void recipes() throws Exception {
     ZooKeeper other = Plain.open(members, Plain.TIMEOUT_MS);
     Steps.feature("locks");
-    Steps.step("one holds it, the next has it afterwards", () -> {
+    Steps.step("a waiter acquires the lock after the holder releases it", () -> {
       Plain.create(client, "/lock");
       WriteLock first = new WriteLock(client, "/lock", OPEN_ACL_UNSAFE);
       WriteLock second = new WriteLock(other, "/lock", OPEN_ACL_UNSAFE);
@@ -343,7 +343,7 @@ final class JavaClient {
       second.unlock();
     });
     Steps.feature("elections");
-    Steps.step("one leads, the next follows", () -> {
+    Steps.step("the next candidate is elected when the leader stops", () -> {
       Plain.create(client, "/election");
       LeaderElectionSupport first = candidate(client, "first");
       LeaderElectionSupport second = candidate(other, "second");
@@ -356,14 +356,14 @@ final class JavaClient {
       second.stop();
     });
     Steps.feature("queues");
-    Steps.step("first in, first out, and a taker waits", () -> {
+    Steps.step("a queue delivers items in FIFO order", () -> {
       DistributedQueue queue = new DistributedQueue(client, "/queue", OPEN_ACL_UNSAFE);
       queue.offer("a".getBytes(UTF_8));
       queue.offer("b".getBytes(UTF_8));
       DistributedQueue taker = new DistributedQueue(other, "/queue", OPEN_ACL_UNSAFE);
       Steps.same("a", new String(queue.take(), UTF_8));
       Steps.same("b", new String(queue.take(), UTF_8));
-      Thread later = new Thread(() -> Steps.step("what comes later wakes a taker", () ->
+      Thread later = new Thread(() -> Steps.step("a later item wakes a waiting consumer", () ->
           Steps.same("c", new String(taker.take(), UTF_8))));
       later.start();
       queue.offer("c".getBytes(UTF_8));
@@ -383,13 +383,13 @@ final class JavaClient {
 
   private void sessions() {
     Steps.feature("sessions");
-    Steps.step("one is resumed elsewhere with its password, and by nobody without", () -> {
+    Steps.step("a session resumes on another member only with its password", () -> {
       ZooKeeper first = new ZooKeeper(members.split(",")[0], Plain.TIMEOUT_MS, (event) -> {});
       Steps.until("connected", () -> first.getState().isConnected());
       Plain.create(first, "/resumed", "", CreateMode.EPHEMERAL);
       long id = first.getSessionId();
       ZooKeeper thief = new ZooKeeper(members, Plain.TIMEOUT_MS, (event) -> {}, id, new byte[16]);
-      Steps.until("turned away", () -> thief.getState() == ZooKeeper.States.CLOSED);
+      Steps.until("the client with the wrong password is rejected", () -> thief.getState() == ZooKeeper.States.CLOSED);
       String elsewhere = members.split(",")[1];
       ZooKeeper second = new ZooKeeper(
           elsewhere, Plain.TIMEOUT_MS, (event) -> {}, id, first.getSessionPasswd());
@@ -397,7 +397,7 @@ final class JavaClient {
       Steps.same(id, second.getSessionId());
       Steps.same(id, second.exists("/resumed", false).getEphemeralOwner());
       second.close();
-      Steps.until("the first is told", () -> first.getState() == ZooKeeper.States.CLOSED);
+      Steps.until("the first client is closed", () -> first.getState() == ZooKeeper.States.CLOSED);
       Plain.sync(client);
       Steps.same(null, client.exists("/resumed", false));
     });
@@ -405,31 +405,31 @@ final class JavaClient {
 
   private void faults() throws Exception {
     Steps.feature("a member stopped");
-    Steps.step("session, ephemerals and watches go on at another", () ->
+    Steps.step("session, ephemeral nodes and watches survive failover to another member", () ->
         survives("/moves", "kill " + Plain.port(client)));
     Steps.ask("start all");
     Steps.feature("the leader killed");
-    Steps.step("session, ephemerals and watches go on", () -> survives("/leaderless", "kill leader"));
+    Steps.step("session, ephemeral nodes and watches survive a leader failure", () -> survives("/leaderless", "kill leader"));
     Steps.feature("expiry");
-    Steps.step("a client that stood still too long is told, its nodes are gone", () -> {
+    Steps.step("a client paused past its timeout sees its session expire and its nodes deleted", () -> {
       ZooKeeper frozen = Plain.open(members, Plain.SHORT_MS);
       Plain.create(frozen, "/frozen", "", CreateMode.EPHEMERAL);
       Steps.ask("freeze /frozen");
-      Steps.until("told", () -> frozen.getState() == ZooKeeper.States.CLOSED);
+      Steps.until("the session is closed", () -> frozen.getState() == ZooKeeper.States.CLOSED);
       Steps.fails(KeeperException.SessionExpiredException.class, () -> Plain.read(frozen, "/"));
       Plain.sync(client);
       Steps.same(null, client.exists("/frozen", false));
     });
     Steps.feature("reads without a quorum");
-    Steps.step("who may only read goes on reading, and writes when there is one again", () -> {
+    Steps.step("a read-only client reads without a quorum, and writes once it is restored", () -> {
       ZooKeeper reader = new ZooKeeper(members, Plain.TIMEOUT_MS, (event) -> {}, true);
       Steps.until("connected", () -> reader.getState() == ZooKeeper.States.CONNECTED);
       Steps.ask("kill majority");
-      Steps.until("reading", () -> reader.getState() == ZooKeeper.States.CONNECTEDREADONLY);
+      Steps.until("connected read-only", () -> reader.getState() == ZooKeeper.States.CONNECTEDREADONLY);
       Steps.same(0, reader.exists("/public", false).getDataLength());
       Steps.fails(KeeperException.NotReadOnlyException.class, () -> Plain.create(reader, "/no"));
       Steps.ask("start all");
-      Steps.until("writing", () -> reader.getState() == ZooKeeper.States.CONNECTED);
+      Steps.until("connected read-write", () -> reader.getState() == ZooKeeper.States.CONNECTED);
       Plain.create(reader, "/yes");
       reader.close();
     });

@@ -48,7 +48,7 @@ final class Steps {
 
   static void ask(String what) throws IOException {
     say("ask " + what);
-    if (IN.readLine() == null) throw new IOException("nobody answers");
+    if (IN.readLine() == null) throw new IOException("the parent test closed stdin");
   }
 
   static void same(Object expected, Object actual) {
@@ -70,7 +70,7 @@ final class Steps {
   static void until(String what, Callable<Boolean> isSo) throws Exception {
     long deadline = System.nanoTime() + PATIENCE_MS * 1_000_000;
     while (!isSo.call()) {
-      if (System.nanoTime() > deadline) throw new AssertionError("never: " + what);
+      if (System.nanoTime() > deadline) throw new AssertionError("timed out waiting until: " + what);
       Thread.sleep(10);
     }
   }

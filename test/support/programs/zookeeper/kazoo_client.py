@@ -1,4 +1,4 @@
-"""kazoo, with its recipes. usage: kazoo_client.py MEMBERS"""
+"""Compatibility checks with the kazoo client and its recipes. Usage: kazoo_client.py MEMBERS"""
 
 import queue
 import sys
@@ -37,7 +37,7 @@ def next_of(events):
 
 
 def in_thread(call, *args):
-    """Its result is waited for by calling what is returned."""
+    """Runs the call in a thread and returns a function that waits for its result."""
     results = queue.Queue()
     threading.Thread(target=lambda: results.put(call(*args)), daemon=True).start()
     return lambda: next_of(results)
@@ -59,7 +59,7 @@ def operations():
         same(None, one.exists("/basic"))
         fails(NoNodeError, one.get, "/basic")
 
-    @step("a hundred calls at once")
+    @step("100 concurrent creates all succeed")
     def _():
         one.ensure_path("/many")
         created = [one.create_async(f"/many/{i}", b"") for i in range(100)]
@@ -69,7 +69,7 @@ def operations():
 
     feature("ephemerals and sequences")
 
-    @step("numbers grow, ephemeral nodes go with their client")
+    @step("sequence numbers increase, and ephemeral nodes are deleted when their client closes")
     def _():
         other = connect()
         same("/seq/n-0000000000", other.create("/seq/n-", ephemeral=True, sequence=True, makepath=True))
@@ -84,7 +84,7 @@ def operations():
 def watches():
     feature("watches")
 
-    @step("each is told once")
+    @step("each watch fires exactly once")
     def _():
         events = queue.Queue()
         one.exists("/watched", watch=events.put)
@@ -102,7 +102,7 @@ def watches():
 def transactions():
     feature("transactions")
 
-    @step("all or nothing")
+    @step("a transaction applies all operations or none")
     def _():
         tx = one.transaction()
         tx.create("/tx", b"1")
@@ -120,7 +120,7 @@ def transactions():
 def access_lists():
     feature("access lists")
 
-    @step("what is granted to a user is kept from others")
+    @step("a digest ACL allows its user and denies other clients")
     def _():
         acl = [make_digest_acl("carl", "secret", all=True)]
         one.create("/carls", b"his", acl=acl)
@@ -136,7 +136,7 @@ def access_lists():
 def locks():
     feature("locks")
 
-    @step("one holds a lock, the next waits; contenders are known")
+    @step("a second client waits for a held lock, and both are listed as contenders")
     def _():
         first, second = one.Lock("/lock", "first"), two.Lock("/lock", "second")
         same(True, first.acquire())
@@ -147,7 +147,7 @@ def locks():
         same(True, taken())
         second.release()
 
-    @step("readers share, a writer does not")
+    @step("read locks are shared and a write lock is exclusive")
     def _():
         first, second = one.ReadLock("/shared"), two.ReadLock("/shared")
         same((True, True), (first.acquire(timeout=PATIENCE_S), second.acquire(timeout=PATIENCE_S)))
@@ -157,7 +157,7 @@ def locks():
         with one.WriteLock("/shared"):
             same(False, two.ReadLock("/shared").acquire(blocking=False))
 
-    @step("a semaphore has so many places")
+    @step("a semaphore grants at most max_leases leases")
     def _():
         held = one.Semaphore("/places", max_leases=1)
         same(True, held.acquire())
@@ -168,7 +168,7 @@ def locks():
 def elections():
     feature("elections")
 
-    @step("one leads, the next follows")
+    @step("the second candidate becomes leader when the first finishes")
     def _():
         leaders, enough = queue.Queue(), threading.Event()
 
@@ -191,7 +191,7 @@ def elections():
 def barriers():
     feature("barriers")
 
-    @step("a barrier holds until it is taken away")
+    @step("a barrier blocks waiters until it is removed")
     def _():
         barrier = one.Barrier("/barrier")
         barrier.create()
@@ -200,7 +200,7 @@ def barriers():
         barrier.remove()
         same(True, passed())
 
-    @step("two enter and leave together")
+    @step("two clients enter and leave a double barrier together")
     def _():
         first, second = one.DoubleBarrier("/double", 2, "first"), two.DoubleBarrier("/double", 2, "second")
 
@@ -216,7 +216,7 @@ def barriers():
 def queues():
     feature("queues")
 
-    @step("items come by priority, one consumer each")
+    @step("queue items are delivered by priority, each to one consumer")
     def _():
         items = one.Queue("/queue")
         items.put(b"late", 200)
@@ -234,7 +234,7 @@ def queues():
 def counters():
     feature("counters")
 
-    @step("a count loses nothing")
+    @step("a counter loses no concurrent increments")
     def _():
         def add(client):
             counter = client.Counter("/count")
@@ -252,7 +252,7 @@ def counters():
 def caches():
     feature("caches")
 
-    @step("a data watch and a children watch keep telling")
+    @step("DataWatch and ChildrenWatch fire on every change")
     def _():
         one.ensure_path("/told")
         seen = queue.Queue()
@@ -270,7 +270,7 @@ def caches():
         two.delete("/told/a")
         same(["b"], next_of(seen))
 
-    @step("a tree cache ends up with what the tree has")
+    @step("a TreeCache converges to the contents of the tree")
     def _():
         one.ensure_path("/cached/old/deep")
         cache, ready = TreeCache(one, "/cached"), threading.Event()
@@ -289,7 +289,7 @@ def caches():
 def groups():
     feature("groups")
 
-    @step("a party knows who is there, a set is shared out, a lease has one holder")
+    @step("a Party lists its members, a SetPartitioner divides a set, and a lease has one holder")
     def _():
         first, second = one.Party("/party", "first"), two.Party("/party", "second")
         first.join()
@@ -318,7 +318,7 @@ def groups():
 
 
 def survives(path, fault):
-    """The change is made by another client, while this one may be between two members."""
+    """Checks that session, watches and lock survive a fault. A second client writes while this one may be reconnecting."""
     session, seen, children = one.client_id[0], queue.Queue(), queue.Queue()
     one.create(path + "/own", ephemeral=True, makepath=True)
     one.DataWatch(path, lambda data, stat: seen.put(data))
@@ -341,7 +341,7 @@ def survives(path, fault):
 def faults():
     feature("a member stopped")
 
-    @step("session, watches and lock go on at another")
+    @step("the session, watches and lock continue on another member")
     def _():
         port = one._connection._socket.getpeername()[1]
         survives("/moves", f"kill {port}")
@@ -349,13 +349,13 @@ def faults():
     ask("start all")
     feature("the leader killed")
 
-    @step("session, watches and lock go on")
+    @step("the session, watches and lock survive a leader change")
     def _():
         survives("/leaderless", "kill leader")
 
     feature("expiry")
 
-    @step("a client that stood still too long is told, and begins anew")
+    @step("a client that pauses past its timeout is notified and opens a new session")
     def _():
         frozen, states = connect(timeout=3.0), queue.Queue()
         frozen.add_listener(states.put)

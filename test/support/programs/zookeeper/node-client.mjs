@@ -91,7 +91,7 @@ await step('basic operations: a node is created, read, changed and deleted', asy
   await fails(Exception.NO_NODE, z.getData('/basic', undefined));
 });
 
-await step('ephemerals and sequences: numbers grow, ephemerals go with their client', async () => {
+await step('ephemerals and sequences: sequence numbers increase, and ephemerals are deleted on close', async () => {
   const other = await connect();
   await other.create('/seq');
   const modes = [CreateMode.EPHEMERAL_SEQUENTIAL, CreateMode.PERSISTENT_SEQUENTIAL];
@@ -105,7 +105,7 @@ await step('ephemerals and sequences: numbers grow, ephemerals go with their cli
   same(['n-0000000001'], await z.children('/seq'));
 });
 
-await step('watches: each is told once', async () => {
+await step('watches: each watch fires exactly once', async () => {
   const events = eventLog();
   await z.exists('/watched', events.watcher);
   await z.create('/watched');
@@ -120,7 +120,7 @@ await step('watches: each is told once', async () => {
   same([], events.seen);
 });
 
-await step('transactions: all or nothing', async () => {
+await step('transactions: a transaction applies all operations or none', async () => {
   const commit = (transaction) => promisify(transaction.commit).call(transaction);
   const create = z.client.transaction().create('/tx', Buffer.from('1')).check('/tx');
   const results = await commit(create.setData('/tx', Buffer.from('2'), 0).create('/tx/child'));
@@ -133,7 +133,7 @@ await step('transactions: all or nothing', async () => {
   same(['child'], await z.children('/tx'));
 });
 
-await step('access lists: what is granted to a user is kept from others', async () => {
+await step('access lists: an ACL allows its user and denies other clients', async () => {
   const owner = await connect();
   owner.client.addAuthInfo('digest', Buffer.from('eve:secret'));
   const all = [new ACL(Permission.ALL, new Id('auth', ''))];
@@ -163,14 +163,14 @@ async function survives(path, fault) {
   same(session, (await z.exists(path, undefined)).ephemeralOwner.toString('hex'));
 }
 
-await step('a member stopped: session, ephemerals and watches go on at another', () =>
+await step('a member stopped: the session, ephemerals and watches continue on another member', () =>
   survives('/moves', `kill ${z.port()}`),
 );
 await ask('start all');
-await step('the leader killed: session, ephemerals and watches go on', () =>
+await step('the leader killed: the session, ephemerals and watches survive a leader change', () =>
   survives('/leaderless', 'kill leader'),
 );
-await step('expiry: a client that stood still too long is told', async () => {
+await step('expiry: a client that pauses past its timeout is notified that its session expired', async () => {
   const frozen = await connect(SHORT_MS);
   await frozen.create('/frozen', CreateMode.EPHEMERAL);
   const expired = once(frozen.client, 'expired');

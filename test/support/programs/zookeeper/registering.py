@@ -1,4 +1,4 @@
-"""A server that registers itself, with kazoo. usage: registering.py MEMBERS PATH"""
+"""Test program that registers an instance with kazoo. Usage: registering.py MEMBERS PATH"""
 import sys
 import time
 

@@ -1,4 +1,4 @@
-"""Takes named steps, one line each, and asks the test for what no client can do."""
+"""Runs named test steps, prints one result line per step, and asks the test harness to inject faults."""
 
 import sys
 import time
@@ -18,7 +18,7 @@ def say(line):
 
 
 def step(name):
-    """Runs the function below it. A step that fails does not keep the next from being taken."""
+    """Decorator that runs the function as a step. A failed step does not stop the later ones."""
 
     def take(body):
         try:
@@ -35,7 +35,7 @@ def step(name):
 def ask(what):
     say(f"ask {what}")
     if not sys.stdin.readline():
-        raise RuntimeError("nobody answers")
+        raise RuntimeError("the test harness did not reply")
 
 
 def same(expected, actual):
@@ -55,5 +55,5 @@ def until(what, is_so):
     deadline = time.monotonic() + PATIENCE_S
     while not is_so():
         if time.monotonic() > deadline:
-            raise AssertionError(f"never: {what}")
+            raise AssertionError(f"timed out waiting for: {what}")
         time.sleep(0.01)

@@ -12,7 +12,7 @@ export interface Said {
   readonly headers: Headers;
   /** The value of the `X-Consul-Index` header. */
   readonly index: number;
-  // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+  // biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
   readonly body: any;
 }
 

@@ -98,7 +98,7 @@ export class Harness {
   async advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<void> {
     const deadline = performance.now() + PATIENCE_MS;
     while (!(await isTrue())) {
-      if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+      if (performance.now() > deadline) throw new Error(`timed out waiting for: ${isTrue}`);
       await this.time.advance(STEP_MS);
     }
   }
@@ -303,7 +303,7 @@ export class Talk {
 export async function eventually(isTrue: () => boolean): Promise<void> {
   const deadline = performance.now() + PATIENCE_MS;
   while (!isTrue()) {
-    if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting for: ${isTrue}`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

@@ -42,7 +42,7 @@ export function useKeepCluster() {
 
   function departureOf(service: string) {
     const look = async () => (await call(Catalog.Departures, { service })).departures.at(-1);
-    return until(look, `it left ${service}`);
+    return until(look, `an instance of ${service} to depart`);
   }
 
   return { cluster: () => cluster, callers, call, instancesOf, departureOf };

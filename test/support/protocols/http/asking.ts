@@ -10,7 +10,7 @@ export const KEEP_ALIVE_MS = 6_000;
 export interface Answer {
   readonly status: number;
   readonly headers: Headers;
-  // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+  // biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
   readonly body: any;
 }
 
@@ -63,7 +63,7 @@ export class HttpHarness {
 export interface ServerEvent {
   readonly id: string;
   readonly event: string;
-  // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+  // biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
   readonly data: any;
 }
 

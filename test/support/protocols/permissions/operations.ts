@@ -109,7 +109,7 @@ const ROLL: Record<string, Operation> = {
     await using own = await client.register('web', AT, { id: `${name}-ended` });
     await other.deregister('web', own.id);
     for await (const state of own.states()) if (state === 'DEREGISTERED') return;
-    throw new Error(`it was not heard: ${own.state}`);
+    throw new Error(`the deregistration was not received; state is ${own.state}`);
   },
   'register without a session': async ({ client, name }) =>
     (await client.register('web', AT, { id: name, static: true })).close(),

@@ -91,7 +91,7 @@ export class Talk {
       if (greeting.isReadOnly !== undefined) writer.flag(greeting.isReadOnly);
     });
     const frame = await this.frame();
-    if (frame === undefined) throw new Error('the connection ended instead of an answer');
+    if (frame === undefined) throw new Error('the connection closed before the connect response');
     frame.int();
     const given = {
       timeoutMs: frame.int(),
@@ -142,7 +142,7 @@ export class Talk {
 
   async hear(): Promise<Heard> {
     const frame = await this.frame();
-    if (frame === undefined) throw new Error('the connection is over');
+    if (frame === undefined) throw new Error('the connection is closed');
     return { xid: frame.int(), zxid: frame.long(), code: frame.int(), body: frame };
   }
 
@@ -152,7 +152,7 @@ export class Talk {
   }
 
   nameEvent({ xid, body }: Heard): string {
-    if (xid !== op.EVENT_XID) throw new Error(`an answer to ${xid}, not an event`);
+    if (xid !== op.EVENT_XID) throw new Error(`expected a watch event, got the reply to xid ${xid}`);
     const type = body.int();
     body.int();
     const name = Object.entries(op.EVENT_TYPES).find(([, number]) => number === type)![0];
@@ -208,7 +208,7 @@ export class Talk {
   }
 
   async #until(isTrue: () => boolean): Promise<void> {
-    const timer = setTimeout(() => this.#socket.destroy(new Error('nothing came')), PATIENCE_MS);
+    const timer = setTimeout(() => this.#socket.destroy(new Error('timed out waiting for data')), PATIENCE_MS);
     while (!isTrue()) await new Promise<void>((resolve) => (this.#wake = resolve));
     clearTimeout(timer);
   }

@@ -26,7 +26,7 @@ const WAITING = new Set(['held', 'sendAfterPersist']);
 
 export function stateOf(raft: Raft): ConsensusState {
   const state: unknown = Reflect.get(raft, '_state');
-  if (state === undefined) throw new Error('the private fields of this build are not opened');
+  if (state === undefined) throw new Error('the private fields are not exposed in this build');
   return state as ConsensusState;
 }
 

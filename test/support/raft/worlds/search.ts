@@ -126,13 +126,13 @@ function unpacked(action: number): Action {
 
 const VERBS = {
   campaign: 'runs out of patience',
-  lapse: 'has not heard its leader for a while',
+  lapse: 'has had no recent contact with its leader',
   beat: 'ticks',
   persist: 'has synced its oldest write',
-  crash: 'crashes and starts again',
-  propose: 'takes an entry',
-  change: 'changes the members',
-  read: 'is asked for a read',
+  crash: 'crashes and restarts',
+  propose: 'receives a proposal',
+  change: 'changes the membership',
+  read: 'receives a read request',
   'lose the leader': 'sees its leader close the connection',
   checkpoint: 'takes a checkpoint',
 } as const;

@@ -47,11 +47,11 @@ func serve(address, service, id string, port int) {
 		ID: id, Name: service, Address: "127.0.0.1", Port: port, Tags: []string{"by=go"}, Check: check,
 	}))
 	fmt.Println("registered")
-	told := make(chan os.Signal, 1)
-	signal.Notify(told, syscall.SIGTERM)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
 	for {
 		select {
-		case <-told:
+		case <-signals:
 			must(agent.ServiceDeregister(id))
 			return
 		case <-time.After(time.Second):

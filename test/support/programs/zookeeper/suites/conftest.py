@@ -1,7 +1,7 @@
 """
-Three members of Rollcall for tests of others. pytest loads this file, which puts them in the place of the ZooKeeper
-servers that kazoo's harness would start. As a program it runs a command, with the address of one for MEMBER.
-ROLLCALL names the built command; what members write is removed at the end.
+Runs three Rollcall members for third-party test suites. When pytest loads this file, they replace the ZooKeeper
+servers that kazoo's harness would start. As a script, it runs a command with MEMBER replaced by a member's address.
+ROLLCALL is the path of the built CLI. The data directories are deleted on exit.
 """
 import atexit
 import os

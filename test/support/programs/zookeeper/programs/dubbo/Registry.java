@@ -66,11 +66,11 @@ final class Registry {
     Steps.need("another one joins", () -> untilServe(one, other));
     Steps.ask("kill leader");
     second.destroyForcibly();
-    Steps.need("one is killed, without the member that led", () -> untilServe(one));
+    Steps.need("a killed provider is removed after the Rollcall leader was killed", () -> untilServe(one));
     serve(other);
-    Steps.need("it comes back", () -> untilServe(one, other));
+    Steps.need("the restarted provider is registered again", () -> untilServe(one, other));
     first.destroy();
-    Steps.need("the first one ends", () -> untilServe(other));
+    Steps.need("the first provider deregisters when it shuts down", () -> untilServe(other));
   }
 
   private Process serve(int port) throws Exception {

@@ -49,9 +49,9 @@ final class Shards {
     Steps.need("another one joins and leads some", () -> untilLead("server_1", "server_2"));
     Steps.ask("kill leader");
     serve("server_3");
-    Steps.need("one joins without the member that led", () -> untilLead("server_1", "server_2", "server_3"));
+    Steps.need("a third server joins after the Rollcall leader was killed", () -> untilLead("server_1", "server_2", "server_3"));
     first.destroyForcibly();
-    Steps.need("the shards of a dead one go to the others", () -> untilLead("server_2", "server_3"));
+    Steps.need("the shards of a dead server move to the others", () -> untilLead("server_2", "server_3"));
   }
 
   private Process serve(String name) throws Exception {

@@ -37,10 +37,10 @@ final class Messages {
       admin = Admin.create(settings());
       Steps.until("two brokers", () -> ids().equals(List.of(1, 2)));
     });
-    Steps.need("messages go through", () -> exchange("before"));
+    Steps.need("a produced message is consumed", () -> exchange("before"));
     Steps.ask("kill leader");
-    Steps.need("a topic is made and messages go through without the member that led", () -> exchange("after"));
-    Steps.need("the other broker takes over from a dead one that controlled", () -> {
+    Steps.need("a topic is created and used after the Rollcall leader was killed", () -> exchange("after"));
+    Steps.need("the other broker takes over when the controller dies", () -> {
       int controller = admin.describeCluster().controller().get().id();
       brokers.get(controller).destroyForcibly();
       Steps.until("one broker", () -> ids().equals(List.of(3 - controller)));
