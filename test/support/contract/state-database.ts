@@ -38,7 +38,7 @@ export function describeStateDatabases(
   name: string,
   create: () => Promise<DatabasesUnderTest>,
 ): void {
-  describe(`${name} keeps the contract of a state database`, () => {
+  describe(`${name} satisfies the StateDatabase contract`, () => {
     let made: DatabasesUnderTest;
     let state: StateDatabase;
     beforeEach(async () => {
@@ -52,7 +52,7 @@ export function describeStateDatabases(
     const put = (...rows: Row[]): Promise<void> =>
       state.write([{ puts: rows, deletes: [] }], { durable: true });
 
-    it('begins without rows and without a description', async () => {
+    it('a new database has no rows and no checkpoint metadata', async () => {
       const view = await state.view();
       expect(view.meta).toBe(undefined);
       expect(await view.read(undefined, 1000)).toEqual({ rows: [], done: true });
@@ -60,13 +60,13 @@ export function describeStateDatabases(
       expect(await collect(state.rows())).toEqual([]);
     });
 
-    it('gives rows in the order of their bytes, shorter before longer', async () => {
+    it('returns rows in byte order of their keys, with a prefix before longer keys', async () => {
       await put(rowOf([255]), rowOf([1, 0]), rowOf([0]), rowOf([1]), rowOf([128]));
       const keys = (await collect(state.rows())).map(([key]) => key);
       expect(keys).toEqual([[0], [1], [1, 0], [128], [255]]);
     });
 
-    it('changes rows and description together, and keeps both when opened again', async () => {
+    it('writes rows and checkpoint metadata atomically, and retains both after reopening', async () => {
       await put(rowOf([1]), rowOf([2]));
       const batch = { puts: [rowOf([3])], deletes: [Uint8Array.of(1), Uint8Array.of(9)] };
       await state.write([batch], { durable: true, meta: metaAt(7) });
@@ -81,7 +81,7 @@ export function describeStateDatabases(
       await view.close();
     });
 
-    it('does not keep a hold on the memory it was given', async () => {
+    it("copies written rows, so that later changes to the caller's buffers have no effect", async () => {
       const row = rowOf([1]);
       await put(row);
       row[0].fill(9);
@@ -89,7 +89,7 @@ export function describeStateDatabases(
       expect(await collect(state.rows())).toEqual([[[1], [1]]]);
     });
 
-    it('holds a view still while rows change', async () => {
+    it('a view keeps its snapshot of rows and metadata while the database changes', async () => {
       await state.write([{ puts: [rowOf([1]), rowOf([2])], deletes: [] }], {
         durable: true,
         meta: metaAt(1),
@@ -111,7 +111,7 @@ export function describeStateDatabases(
       await view.close();
     });
 
-    it('reads a view in pages, behind any key, at least one row each', async () => {
+    it('reads a view in pages after any key, with at least one row per page', async () => {
       await put(...[1, 2, 3, 4, 5].map((key) => rowOf([key])));
       const view = await state.view();
       const keysOf = async (after: number | undefined, bytesMax: number) => {
@@ -126,7 +126,7 @@ export function describeStateDatabases(
       await view.close();
     });
 
-    it('takes and gives more rows than a slice', async () => {
+    it('writes, reads and deletes more rows than fit in one slice', async () => {
       const rows = Array.from({ length: 2500 }, (_, i) => rowOf([i >> 8, i & 255]));
       await put(...rows);
       let slices = 0;
@@ -141,7 +141,7 @@ export function describeStateDatabases(
       expect((await collect(state.rows())).length).toBe(100);
     });
 
-    it('takes a batch in slices: all of them, or nothing when they break off', async () => {
+    it('applies a sliced batch atomically, and writes nothing if the slices fail midway', async () => {
       const slices = async function* (isWhole: boolean) {
         for (const key of [1, 2, 3]) yield { puts: [rowOf([key])], deletes: [Uint8Array.of(9)] };
         if (!isWhole) throw new Error('broken off');
@@ -154,13 +154,13 @@ export function describeStateDatabases(
       expect((await collect(state.rows())).map(([key]) => key)).toEqual([[1], [2], [3]]);
     });
 
-    it('shows after settling what was written without waiting', async () => {
+    it('a non-durable write is visible after settle()', async () => {
       await state.write([{ puts: [rowOf([1])], deletes: [] }], { durable: false });
       await state.settle();
       expect(await collect(state.rows())).toEqual([[[1], [1]]]);
     });
 
-    it('lists its directories, empties one that is created again, and removes them', async () => {
+    it('lists and removes database directories, and empties one that is created again', async () => {
       await put(rowOf([1]));
       const other = await made.databases.open('state-2', 'create');
       await other.close();
@@ -172,7 +172,7 @@ export function describeStateDatabases(
       expect(await made.databases.list()).toEqual(['state-1']);
     });
 
-    it('sets a directory aside under a name that is no state', async () => {
+    it('setAside() moves database directories so that they are no longer listed', async () => {
       await state.close();
       await made.databases.setAside(['state-1']);
       expect(await made.databases.list()).toEqual([]);
@@ -183,7 +183,7 @@ export function describeStateDatabases(
       state = await made.databases.open('state-1', 'create');
     });
 
-    it('calls a directory that is not there damage', async () => {
+    it('opening a missing database as existing fails with StateDamage', async () => {
       const opening = made.databases.open('state-9', 'existing');
       await expect(opening).rejects.toMatchObject({ name: 'StateDamage' });
     });

@@ -44,7 +44,7 @@ export function describeTransfer(name: string, create: () => Promise<TransportsU
     });
     afterEach(() => made.dispose());
 
-    it('hands over every chunk in order', async () => {
+    it('fetchCheckpoint delivers every chunk in order', async () => {
       await link([a, b]);
       b.recorder.chunks = () => rows(20);
       const chunks = await collect(a.transport.fetchCheckpoint(b.id, REQUEST));
@@ -58,7 +58,7 @@ export function describeTransfer(name: string, create: () => Promise<TransportsU
       expect(chunks.at(-1)!.done).toBe(true);
     });
 
-    it('asks for what the request says, with the key to go on from', async () => {
+    it('fetchCheckpoint passes the request, including the resume key, to the source member', async () => {
       await link([a, b]);
       b.recorder.chunks = () => rows(1);
       const request = { ...REQUEST, afterKey: Uint8Array.of(1, 2, 3) };
@@ -70,7 +70,7 @@ export function describeTransfer(name: string, create: () => Promise<TransportsU
       expect(b.recorder.requests[1]!.afterKey).toEqual(request.afterKey);
     });
 
-    it('breaks with UNAVAILABLE when the source fails, ends early, or is not there', async () => {
+    it('fetchCheckpoint fails with UNAVAILABLE when the source fails, ends early or is unknown', async () => {
       await link([a, b]);
       const unavailable = { code: 'UNAVAILABLE' };
       b.recorder.chunks = async function* () {
@@ -88,7 +88,7 @@ export function describeTransfer(name: string, create: () => Promise<TransportsU
       await expect(nobody).rejects.toMatchObject(unavailable);
     });
 
-    it('stops the source when the receiver has had enough', async () => {
+    it('fetchCheckpoint stops the source when the receiver stops reading', async () => {
       await link([a, b]);
       let stopped = false;
       b.recorder.chunks = async function* () {

@@ -144,7 +144,7 @@ export async function link(members: readonly Member[]): Promise<void> {
 }
 
 export function describeTransport(name: string, create: () => Promise<TransportsUnderTest>): void {
-  describe(`${name} keeps the contract of a transport`, () => {
+  describe(`${name} satisfies the Transport contract`, () => {
     let made: TransportsUnderTest;
     let a: Member;
     let b: Member;
@@ -160,7 +160,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
         message.type === 'forward' ? [message.first] : [],
       );
 
-    it('carries messages both ways and says from whom they are', async () => {
+    it('delivers messages in both directions and identifies their sender', async () => {
       await link([a, b]);
       a.transport.send(b.id, [heartbeat(a.id, b.id), forward(1)]);
       b.transport.send(a.id, [forward(2)]);
@@ -176,7 +176,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(a.recorder.received[0]).toEqual({ from: b.id, message: forward(2) });
     });
 
-    it('puts a question to another member with who asks, and ends in time when that one is silent', async () => {
+    it('forwards a client request with its identities to another member, and fails with UNAVAILABLE if it does not respond', async () => {
       await link([a, b]);
       const asked: PassedQuestion[] = [];
       b.recorder.respond = async (question) => {
@@ -198,7 +198,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       await expect(a.transport.ask(b.id, question, 50)).rejects.toMatchObject(silent);
     });
 
-    it('keeps forwards in order, whatever their sizes', async () => {
+    it('delivers forwarded writes in order regardless of their sizes', async () => {
       await link([a, b]);
       const sizes = [10, 200_000, 1, 40_000, 32_768, 0, 1_500_000, 3];
       const count = 100;
@@ -213,7 +213,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(sixtieth.batch.bytes.every((byte) => byte === 60)).toBe(true);
     });
 
-    it('can send as soon as it says connected', async () => {
+    it('can send to a peer from within the connected callback', async () => {
       a.recorder.connected = (peer) => a.transport.send(peer, [forward(5)]);
       a.transport.setPeers([b.configured]);
       b.transport.setPeers([a.configured]);
@@ -222,7 +222,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       await until(() => expect(numbersAt(b)).toEqual([5]));
     });
 
-    it('drops what is for nobody, and for a peer that is not there', async () => {
+    it('silently drops messages for an unknown peer or a peer that is down', async () => {
       await link([a, b]);
       a.transport.send(memberId('x'), [forward(1)]);
       await made.kill(b.transport);
@@ -230,14 +230,14 @@ export function describeTransport(name: string, create: () => Promise<Transports
       a.transport.send(b.id, [forward(1)]);
     });
 
-    it('drops a message that is longer than a frame, and goes on', async () => {
+    it('drops a message that exceeds the frame size and delivers the following ones', async () => {
       await link([a, b]);
       a.transport.send(b.id, [forward(1, 5 * 1024 * 1024)]);
       a.transport.send(b.id, [forward(2)]);
       await until(() => expect(numbersAt(b)).toEqual([2]));
     });
 
-    it('delivers no Raft message that is not from that peer for this member', async () => {
+    it('discards Raft messages whose sender or recipient does not match the link', async () => {
       await link([a, b]);
       a.transport.send(b.id, [heartbeat(memberId('z'), b.id), heartbeat(a.id, memberId('z'))]);
       a.transport.send(b.id, [heartbeat(a.id, b.id, 77)]);
@@ -245,7 +245,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(b.recorder.received[0]!.message).toEqual(heartbeat(a.id, b.id, 77));
     });
 
-    it('tells everyone once that a peer went down', async () => {
+    it('notifies every remaining member exactly once when a peer goes down', async () => {
       const c = await startMember(made, 'c');
       await link([a, b, c]);
       await made.kill(b.transport);
@@ -260,7 +260,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(c.recorder.downs).toEqual([b.id]);
     });
 
-    it('links again with a peer that comes back, and tells of its next end', async () => {
+    it('reconnects to a restarted peer and reports it as down again when it crashes', async () => {
       await link([a, b]);
       await made.kill(b.transport);
       await until(() => expect(a.recorder.downs).toEqual([b.id]));
@@ -275,7 +275,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       await until(() => expect(a.recorder.downs).toEqual([b.id, b.id]));
     });
 
-    it('does not take its own closing, or dropping a peer, for the end of that peer', async () => {
+    it('does not report a peer as down after closing itself or removing that peer', async () => {
       const c = await startMember(made, 'c');
       await link([a, b, c]);
       a.transport.setPeers([c.configured]);
@@ -289,7 +289,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(b.recorder.downs).toEqual([]);
     });
 
-    it('receives nothing after it was closed', async () => {
+    it('a closed transport receives no messages', async () => {
       await link([a, b]);
       await b.transport.close();
       const before = b.recorder.received.length;
@@ -299,7 +299,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(b.recorder.downs).toEqual([]);
     });
 
-    it('links a peer that is added later, and again after it was dropped', async () => {
+    it('connects to a peer that is added after startup', async () => {
       const c = await startMember(made, 'c');
       await link([a, b]);
       c.transport.setPeers([a.configured, b.configured]);
@@ -310,7 +310,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       await until(() => expect(numbersAt(c)).toEqual([1]));
     });
 
-    it('answers a peer that it does not know yet', async () => {
+    it('can reply to a peer that connected before being configured', async () => {
       a.transport.setPeers([b.configured]);
       a.transport.start(a.recorder);
       b.transport.start(b.recorder);
@@ -319,7 +319,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       await until(() => expect(numbersAt(a)).toEqual([3]));
     });
 
-    it('is told of a later history by the members that it dials, and by nobody else', async () => {
+    it('learns of a newer cluster epoch only from members that it dials', async () => {
       const later = { ...HISTORY, generation: 2, mark: 'ab' };
       const recovered = await startMember(made, 'r', later);
       const stranger = await startMember(made, 's', { ...later, generation: 3 });
@@ -339,7 +339,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect([...recovered.recorder.successors, ...stranger.recorder.successors]).toEqual([]);
     });
 
-    it('tells a member that dials what is remembered of it, before anything else', async () => {
+    it('sends a dialing member its remembered log position before reporting the connection', async () => {
       const remembered = { term: asTerm(7), index: asIndex(300) };
       b.recorder.memory.set(a.id, remembered);
       a.recorder.reminded = (of) => {
@@ -351,7 +351,7 @@ export function describeTransport(name: string, create: () => Promise<Transports
       expect(b.recorder.reminders).toEqual([]);
     });
 
-    it('does not talk to a member of another cluster', async () => {
+    it('exchanges no messages with a member of another cluster', async () => {
       const stranger = await startMember(made, 's', firstHistory(asClusterId('d'.repeat(32))));
       stranger.transport.setPeers([a.configured, b.configured]);
       stranger.transport.start(stranger.recorder);
